@@ -13,6 +13,7 @@ use crate::request::call::Call;
 const LABELS_MAX: usize = 64;
 /// An alert becomes active some time after its trouble has begun.
 const LEAD_MS: i64 = 120_000;
+const RANGE_MS_MIN: i64 = 300_000;
 /// Of an old alert, the first hours are explained.
 const RANGE_MS_MAX: i64 = 4 * 3_600_000;
 
@@ -57,6 +58,7 @@ pub(super) async fn subject(call: &Call, name: &str) -> Result<(Subject, Option<
         Language::PromQl => Subject::PromQl(rule.query.clone(), labels),
         Language::LogQl => Subject::LogQl(rule.query.clone(), labels),
     };
-    let start_ms = active.iter().map(|alert| alert.active_at_ms - LEAD_MS).min();
+    let start_ms =
+        active.iter().map(|alert| (alert.active_at_ms - LEAD_MS).min(call.api.now_ms() - RANGE_MS_MIN)).min();
     Ok((subject, start_ms.map(|start_ms| Range { start_ms, end_ms: call.api.now_ms().min(start_ms + RANGE_MS_MAX) })))
 }

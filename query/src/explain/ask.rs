@@ -21,6 +21,7 @@ use crate::traceql::{self, MetricsAnswer, MetricsRequest};
 
 /// Series of one query, and of all neighbours together.
 pub(super) const SERIES_MAX: usize = 10_000;
+pub(super) const TIMED_OUT: &str = "the time ran out; choose a shorter range or baseline";
 /// Bytes of a label besides its texts.
 const LABEL_BYTES: usize = 80;
 
@@ -82,7 +83,7 @@ impl<'a> Asker<'a> {
     pub(super) async fn attempt<T: Default>(&self, probes: &[Probe], work: BoxFuture<'_, Result<T>>) -> Result<T> {
         let reason = match work.await {
             done @ (Ok(_) | Err(Error::ShardMissing(_) | Error::NoShard { .. } | Error::Canceled)) => return done,
-            Err(Error::Timeout) => "the time ran out; choose a shorter range or baseline".to_owned(),
+            Err(Error::Timeout) => TIMED_OUT.to_owned(),
             Err(error) => error.to_string(),
         };
         probes.iter().for_each(|probe| self.leave_unfinished(*probe, &reason));
@@ -246,8 +247,14 @@ impl<'a> Asker<'a> {
     ) -> Result<Patterns> {
         self.guard.check(Signal::Logs, selector, range).await?;
         let (start_ns, end_ns) = range.ns();
-        let found =
-            logql::engine::count_patterns(self.scatter, self.ctx, selector, (start_ns, end_ns, step_ns), known.to_vec()).await;
+        let found = logql::engine::count_patterns(
+            self.scatter,
+            self.ctx,
+            selector,
+            (start_ns, end_ns, step_ns),
+            known.to_vec(),
+        )
+        .await;
         found.inspect(|answer| self.heard(&answer.completeness))
     }
 
@@ -274,6 +281,11 @@ impl<'a> Asker<'a> {
         promql::census(self.scatter, self.ctx, matchers, times_ms, names)
             .await
             .inspect(|census| self.heard(&census.completeness))
+    }
+
+    /// Whether the tenant has any streams or series in the baseline. Without them, everything would seem new.
+    pub(super) async fn has_past(&self, signal: Signal) -> Result<bool> {
+        Ok(!self.labels(signal, None, self.times.before).await?.is_empty())
     }
 
     /// The names of the labels of streams or series, or with `name` the values of one.

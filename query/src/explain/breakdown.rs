@@ -6,16 +6,17 @@ use std::collections::BTreeMap;
 pub(super) use self::term::{Term, terms};
 use super::ask::Asker;
 use super::counts::Share;
-use super::names::{is_outcome, preference};
+use super::names::{SERVICE_LABELS, is_outcome, preference};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Label, Probe, Signal};
 use super::rows::{self, is_reserved, matchers_of};
-use super::shift::{LENIENT, STRICT, has_changed, shift};
+use super::shift::{LENIENT, SHORT_BASELINE, STRICT, has_baseline, has_changed, shift};
 use super::steps::{Labels, Steps, Table, best, mean, sum};
 use super::times::duration;
 use super::words;
-use crate::error::Result;
+use crate::error::{Error, Result};
 
+const TERMS_MAX: usize = 8;
 const GROUPS_MAX: usize = 3;
 /// Min difference between a value's part of the change and its usual share.
 const LEAD_MIN: f64 = 0.2;
@@ -32,8 +33,23 @@ struct Group {
 /// Reports the findings, and returns the labels of the series that changed most.
 pub(super) async fn of_subject(ask: &Asker<'_>, terms: &[Term]) -> Result<Vec<Labels>> {
     let mut changed = Vec::new();
-    for term in terms {
-        let table = probe(ask, term, false).await?;
+    if terms.len() > TERMS_MAX {
+        ask.leave_unfinished(
+            Probe::Breakdown,
+            &format!("it looked at the first {TERMS_MAX} of the query's {} parts", terms.len()),
+        );
+    }
+    for term in terms.iter().take(TERMS_MAX) {
+        if term.is_substitute && !changed.is_empty() {
+            continue;
+        }
+        let table = match probe(ask, term, false).await {
+            Err(Error::Limit { message }) => {
+                ask.leave_unfinished(Probe::Breakdown, &message);
+                continue;
+            }
+            table => table?,
+        };
         let sized = table.into_iter().map(|(labels, steps)| (labels, change(&Steps::total(ask.times, [&steps])).abs()));
         let sized = best(sized, NAMING_SERIES_MAX, |(_, size)| *size);
         let size_min = sized.first().map_or(0.0, |(_, size)| size / 10.0);
@@ -51,18 +67,15 @@ pub(super) async fn probe(ask: &Asker<'_>, term: &Term, has_risen: bool) -> Resu
         .filter(|label| !is_reserved(&label.name) && family.labels.contains_key(&label.name))
         .cloned()
         .collect();
-    let family = if within.is_empty() {
-        family
-    } else {
-        ask.census(&[term.family(), matchers_of(&within)].concat(), ask.times.now, &[]).await?
-    };
+    let matchers = [term.family(), matchers_of(&within)].concat();
+    let family = if within.is_empty() { family } else { ask.census(&matchers, ask.times.now, &[]).await? };
     let table = ask.table(Signal::Metrics, &term.text(&within)).await?;
     if table.is_empty() {
         return Ok(table);
     }
     ask.notes().signals.insert(Signal::Metrics);
     // A missing series counts as 0, but only in steps in which its metric exists.
-    let alive = ask.table(Signal::Metrics, &format!("count({})", rows::selector(&term.family()))).await?;
+    let alive = ask.table(Signal::Metrics, &format!("count({})", rows::selector(&matchers))).await?;
     let alive = Steps::total(ask.times, alive.values()).lifetime();
     let share_of_series = |Label { name, value }: &Label| {
         family
@@ -72,17 +85,28 @@ pub(super) async fn probe(ask: &Asker<'_>, term: &Term, has_risen: bool) -> Resu
             .map_or(0.0, |count| *count as f64 / family.series as f64)
     };
     let (whole, mut groups) = regroup(ask, &table, &alive, share_of_series);
+    if !has_baseline(&whole.steps) || !ask.has_past(Signal::Metrics).await? {
+        ask.leave_unfinished(Probe::Breakdown, SHORT_BASELINE);
+        return Ok(table);
+    }
     let has_shifted = has_risen || shift(&whole.steps, LENIENT).is_some();
     groups.retain(|group| has_shifted || shift(&group.steps, STRICT).is_some());
-    let groups = best(groups, GROUPS_MAX, |group| group.lead);
+    let lead_min = 0.7 * groups.iter().map(|group| group.lead).fold(0.0, f64::max);
+    let groups = best(groups.into_iter().filter(|group| group.lead >= lead_min), GROUPS_MAX, |group| group.lead);
     if groups.is_empty() && !has_shifted {
         return Ok(table);
     }
-    let sum = Sum { term, within: &within, alive: &alive };
+    let groups = if groups.is_empty() { vec![whole] } else { groups };
+    let has_gaps = !term.is_rate() && table.values().flat_map(Steps::iter).any(|value| !value.is_finite());
+    let sum = Sum { term, within: &within, alive: &alive, has_gaps };
     let totals = sum.means(ask, &[], "the whole sum").await?;
-    for (at, group) in (if groups.is_empty() { vec![whole] } else { groups }).into_iter().enumerate() {
+    for (at, group) in groups.into_iter().enumerate() {
         let found = sum.finding(ask, group, &totals).await?;
-        ask.report(found.map(|finding| Candidate { leads: at == 0, ..Candidate::new(finding) }));
+        ask.report(found.map(|finding| Candidate {
+            key: if finding.labels.is_empty() { finding.text.clone() } else { words::labels(&finding.labels) },
+            leads: at == 0,
+            ..Candidate::new(finding)
+        }));
     }
     Ok(table)
 }
@@ -141,11 +165,15 @@ struct Sum<'a> {
     term: &'a Term,
     within: &'a [Label],
     alive: &'a Steps,
+    /// Whether a series may be NaN.
+    has_gaps: bool,
 }
 
 impl Sum<'_> {
     fn text(&self, labels: &[Label]) -> String {
-        format!("sum({})", self.term.text(&[self.within, &labels[..labels.len().min(1)]].concat()))
+        let series = self.term.text(&[self.within, &labels[..labels.len().min(1)]].concat());
+        // One NaN of an idle series would be the whole sum.
+        if self.has_gaps { format!("sum(({series}) < +Inf)") } else { format!("sum({series})") }
     }
 
     /// The mean in the baseline, and in the range.
@@ -175,7 +203,7 @@ impl Sum<'_> {
         let mut text =
             format!("{whole} {}", words::change(if whole.contains(" / ") { "" } else { &whole }, before, now));
         if !labels.is_empty() {
-            text += &format!(" for {}", words::synonyms(&labels));
+            text = format!("for {}, {text}", words::synonyms(&labels));
         }
         let part = (now - before) / (totals[1].value - totals[0].value);
         if !labels.is_empty() && (0.0..1.2).contains(&part) {
@@ -185,7 +213,8 @@ impl Sum<'_> {
             signal: Signal::Metrics,
             probe: Probe::Breakdown,
             text,
-            score: score(Probe::Breakdown, lead) * if labels.is_empty() { 0.7 } else { 1.0 },
+            score: score(Probe::Breakdown, lead)
+                * if labels.iter().all(|label| SERVICE_LABELS.contains(&label.name.as_str())) { 0.7 } else { 1.0 },
             show: rows::query(self.text(&labels), ask.times.now),
             labels,
             counts,

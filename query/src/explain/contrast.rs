@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) use self::profile::Profile;
 use super::ask::Asker;
 use super::counts::{COUNT_MIN, Rise, Share, rise, surprise};
-use super::names::{is_outcome, is_place, preference};
+use super::names::{SERVICE_LABELS, has_word, is_outcome, is_place, preference};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Probe, Signal};
 use super::rows::{self, Rows, Term};
@@ -21,6 +21,8 @@ pub(super) const TESTS: usize = 30;
 /// Groups of values that are counted exactly, and the values of a group.
 const GROUPS_MAX: usize = 3;
 const TERMS_MAX: usize = 8;
+/// Weight of values that come with the trouble, and tell little about it.
+const WEAK: f64 = 0.55;
 /// Min difference of the two shares.
 const DIFFERENCE_MIN: f64 = 0.15;
 /// Rise in standard deviations for which a value is counted exactly.
@@ -56,6 +58,8 @@ struct Group {
     terms: Vec<Term>,
     /// Estimated difference of the shares.
     difference: f64,
+    /// Whether the other rows lack even the names, as with the fields of an error.
+    is_exclusive: bool,
 }
 
 /// The numbers that all groups of a comparison share.
@@ -113,8 +117,11 @@ impl Comparison<'_> {
     async fn risen<'p>(&self, ask: &Asker<'_>, now: &'p Profile) -> Result<Vec<&'p Term>> {
         let mut terms: Vec<&Term> =
             now.terms().filter(|term| now.rows(term) >= 0.7 * COUNT_MIN && !is_outcome(&term.label.name)).collect();
+        terms.retain(|term| term.is_valid(self.all.signal));
         if self.needs_rise() && rise(self.hits, self.exposure, 2.0, TESTS).is_none() {
-            let before = Profile::of(ask, self.selected, ask.times.before, &self.hits.before).await?;
+            let before =
+                Profile::of_part(ask, self.selected, ask.times.before, &self.hits.before, 2.0 * sum(&self.hits.now))
+                    .await?;
             let ratio = sum(&self.exposure.before) / sum(&self.exposure.now);
             let sampled_ratio = ratio * now.scale / before.scale;
             terms.retain(|term| {
@@ -128,12 +135,21 @@ impl Comparison<'_> {
     /// Joins values with equal counts, and keeps the groups that differ most.
     fn groups(&self, terms: &[&Term], (own, others): (&Profile, &Profile), totals: &Totals) -> Vec<Group> {
         let mut groups: BTreeMap<_, Group> = BTreeMap::new();
+        let counts = |term: &Term| [own, others].map(|profile| profile.seen(term) as u64);
+        // Two values of one name select different rows, so their equal counts tell nothing.
+        let mut named = BTreeSet::new();
+        let is_repeated = |term: &&&Term| term.is_of_source && !named.insert((counts(term), term.label.name.clone()));
+        let tied: BTreeSet<_> = terms.iter().filter(is_repeated).map(|term| counts(term)).collect();
         for term in terms {
             let shares =
                 totals.shares(own.share(term) * totals.selected.value, others.share(term) * totals.reference.value);
-            let group = Group { terms: Vec::new(), difference: shares.0.value() - shares.1.value() };
+            let group = Group {
+                terms: Vec::new(),
+                difference: shares.0.value() - shares.1.value(),
+                is_exclusive: shares.1.value() < 0.02,
+            };
             groups
-                .entry([own, others].map(|profile| profile.seen(term) as u64))
+                .entry((counts(term), tied.contains(&counts(term)).then(|| (preference(&term.label.name), *term))))
                 .or_insert(group)
                 .terms
                 .push((*term).clone());
@@ -142,7 +158,8 @@ impl Comparison<'_> {
             .into_values()
             .filter(|group| group.difference >= DIFFERENCE_MIN && self.weight(group) > 0.0)
             .collect();
-        for Group { terms, .. } in &mut groups {
+        for Group { terms, is_exclusive, .. } in &mut groups {
+            *is_exclusive &= terms.iter().all(|term| term.label.name == line::WORD || !others.varies(term));
             terms.sort_by_cached_key(|term| (preference(&term.label.name), !term.is_of_source));
             let mut values = BTreeSet::new();
             terms.retain(|term| values.len() < TERMS_MAX && values.insert(term.label.value.clone()));
@@ -155,9 +172,10 @@ impl Comparison<'_> {
         let is_of_source = group.terms.iter().any(|term| term.is_of_source);
         match self.role {
             _ if group.terms.iter().any(|term| term.is_in(self.selected)) && self.role == Role::Selection => 0.0,
-            Role::Several if has(&["service.name"]) || !is_of_source => 0.0,
+            Role::Several if has(&["service.name"]) || has(SERVICE_LABELS) || !is_of_source => 0.0,
             Role::Caller if has(&["name", "rootName", "rootServiceName", "kind"]) => 0.4,
             _ if is_of_source => 1.0,
+            _ if group.is_exclusive || group.terms.iter().all(|term| has_word(&term.label.name, &["method"])) => WEAK,
             _ => 0.9,
         }
     }
@@ -208,7 +226,12 @@ impl Comparison<'_> {
             counts: vec![totals.selected.clone(), selected, totals.reference.clone(), reference],
             plot: Some(ask.plot(&rows, &steps)),
         };
-        Ok(Some(Candidate { key, needs_support: recurs && !is_local && self.needs_rise(), ..Candidate::new(finding) }))
+        Ok(Some(Candidate {
+            key,
+            leads: self.weight(group) > WEAK,
+            needs_support: recurs && !is_local && self.needs_rise(),
+            ..Candidate::new(finding)
+        }))
     }
 }
 

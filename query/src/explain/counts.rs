@@ -52,7 +52,7 @@ pub(super) struct Rise {
     pub(super) z: f64,
     /// The share of the count that is in excess, at the lower end of its interval.
     pub(super) strength: f64,
-    /// Whether the baseline has such bursts, too, with calm times after them.
+    /// Whether the baseline has much of it, too, or had it and then calmed down.
     pub(super) recurs: bool,
 }
 
@@ -123,13 +123,18 @@ impl Test {
 
     /// Leaves out the steps of the baseline that look like the range, because an incident may begin before it, or repeat.
     fn against_calm(&self, steps: &[Rate]) -> Option<Rise> {
+        // Short steps are joined until each would have a few hits.
+        let joined = (COUNT_MIN / 2.0 * self.stretch as f64 / self.now.hits).ceil() as usize;
+        let steps = &steps.chunks(joined.max(1)).map(Rate::of).collect::<Vec<_>>();
+        let test = Self { stretch: self.stretch.div_ceil(joined.max(1)), ..*self };
         let is_hot = |step: &Rate| step.hits >= 3.0 && step.value() >= self.now.value() / 3.0;
         let calm: Vec<Rate> = steps.iter().copied().filter(|step| !is_hot(step)).collect();
         if (calm.len() as f64) < CALM_SHARE_MIN * steps.len() as f64 || dispersion(steps) < DISPERSION_OF_BURSTS {
             return None;
         }
         let (hot, since_first) = (steps.len() - calm.len(), steps.len() - steps.iter().position(is_hot)?);
-        Some(Rise { recurs: 3 * hot < 2 * since_first, ..self.against(&calm, CALM_FACTOR)? })
+        let has_just_begun = 3 * hot >= 2 * since_first && self.now.value() >= 2.5 * Rate::of(steps).value();
+        Some(Rise { recurs: !has_just_begun, ..test.against(&calm, CALM_FACTOR)? })
     }
 }
 

@@ -15,7 +15,7 @@ use super::counts::{COUNT_MIN, rise, surprise};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Probe, Signal};
 use super::rows::{self, Rows, one_of, selector};
-use super::scope::Scope;
+use super::scope::{SERVICES_MAX, Scope, host_labels};
 use super::steps::{Labels, Steps, best, get, label, sum};
 use super::words;
 use crate::error::Result;
@@ -24,8 +24,7 @@ use crate::logql::ast::{LogExpr, Stage};
 
 const ERROR_LEVELS: [&str; 3] = ["error", "critical", "fatal"];
 const COMPARISONS_MAX: usize = 5;
-/// Services whose lines are searched for a status, and the lines of each.
-const FORMATS_MAX: usize = 8;
+/// Lines of a service that are searched for a status.
 const FORMAT_LINES: usize = 20;
 /// The text before the status of a request, in access logs, JSON and logfmt.
 static BEFORE_STATUS: LazyLock<Option<Regex>> = LazyLock::new(|| {
@@ -64,7 +63,11 @@ pub(super) async fn probe(ask: &Asker<'_>, scope: &Scope) -> Result<()> {
     let (matchers, service_label) = match &scope.lines {
         Some(lines) => (lines.matchers.clone(), "service_name".to_owned()),
         None => {
-            let Some((name, values)) = scope.labels(ask, Signal::Logs).await?.into_iter().next() else { return Ok(()) };
+            let mut named = scope.labels(ask, Signal::Logs).await?;
+            if named.is_empty() {
+                named = host_labels(ask, Signal::Logs, &scope.hosts).await?;
+            }
+            let Some((name, values)) = named.into_iter().next() else { return Ok(()) };
             (vec![one_of(&name, &values)?], name)
         }
     };
@@ -73,19 +76,36 @@ pub(super) async fn probe(ask: &Asker<'_>, scope: &Scope) -> Result<()> {
         return Ok(());
     }
     ask.notes().signals.insert(Signal::Logs);
-    // A service may log only in trouble. But if the whole tenant is new, every pattern is.
-    let mut has_past = sum(&all.total.before) > 0.0;
-    for signal in [Signal::Logs, Signal::Metrics] {
-        has_past = has_past || !ask.labels(signal, None, ask.times.before).await?.is_empty();
-    }
     let fields = ask.attempt(&[Probe::Fields], Box::pin(fields(ask, scope.lines.as_ref(), all, services)));
-    if !has_past {
+    if sum(&all.total.before) == 0.0 && !ask.has_past(Signal::Logs).await? {
         ask.leave_unfinished(Probe::Patterns, "the baseline has no lines; choose another one");
         return fields.await;
+    }
+    for streams in services {
+        ask.report(silence(ask, streams));
     }
     try_join(fields, ask.attempt(&[Probe::Patterns], Box::pin(patterns::probe(ask, all, services, &service_label))))
         .await
         .map(drop)
+}
+
+/// Reports a service that has logged in most steps of the baseline, and has stopped.
+fn silence(ask: &Asker<'_>, streams: &Streams) -> Option<Candidate> {
+    let lines = &streams.total;
+    (sum(&lines.now) == 0.0
+        && lines.before.iter().filter(|count| **count > 0.0).count() * 10
+            >= lines.before.len().max(lines.now.len()) * 8)
+        .then(|| {
+            let text = format!("the lines{} have stopped: {}", streams.of_whom(), words::lines(lines, ask.times));
+            let (score, show) = (score(Probe::Patterns, 1.0), rows::query(streams.rows().text(), ask.times.before));
+            Candidate::new(Finding {
+                text,
+                score,
+                show,
+                labels: streams.labels.clone(),
+                ..more_lines(ask, Probe::Patterns, &streams.rows(), lines)
+            })
+        })
 }
 
 /// Counts the lines of all streams, and of each service.
@@ -128,8 +148,8 @@ async fn fields(ask: &Asker<'_>, subject: Option<&LogExpr>, all: &Streams, servi
             .await?;
     }
     let mut found = Vec::new();
-    for (at, streams) in services.iter().enumerate() {
-        found.extend(suspects_of(ask, streams, at < FORMATS_MAX).await?);
+    for streams in services.iter().take(SERVICES_MAX) {
+        found.extend(suspects_of(ask, streams).await?);
     }
     found.retain(|suspects| sum(&suspects.hits.now) >= COUNT_MIN);
     let found = best(found, COMPARISONS_MAX, |Suspects { streams, hits, .. }| {
@@ -141,7 +161,7 @@ async fn fields(ask: &Asker<'_>, subject: Option<&LogExpr>, all: &Streams, servi
     Ok(())
 }
 
-async fn suspects_of<'a>(ask: &Asker<'_>, streams: &'a Streams, reads_format: bool) -> Result<Vec<Suspects<'a>>> {
+async fn suspects_of<'a>(ask: &Asker<'_>, streams: &'a Streams) -> Result<Vec<Suspects<'a>>> {
     let mut found = Vec::new();
     for (levels, noun) in [(&ERROR_LEVELS[..], "error lines"), (&["warn"], "warnings")] {
         let counted = streams.levels.iter().filter(|(level, _)| levels.contains(&level.as_str()));
@@ -150,29 +170,35 @@ async fn suspects_of<'a>(ask: &Asker<'_>, streams: &'a Streams, reads_format: bo
         found.push(Suspects { streams, all: streams.rows(), selected, noun, hits });
     }
     // Access logs have no level, or the same for each status.
-    if reads_format && let Some(before) = before_status(ask, streams).await? {
-        let selected = streams.rows().and(&format!("|= {}", quote(&format!("{before}5"))));
+    if let Some(filter) = server_errors(ask, streams).await? {
+        let selected = streams.rows().and(&filter);
         if ask.count("", &selected, ask.times.now).await?.value >= COUNT_MIN + sum(&found[0].hits.now) {
             found.push(Suspects {
                 streams,
                 all: streams.rows(),
                 hits: ask.steps(&selected).await?,
                 selected,
-                noun: "5xx lines",
+                noun: "lines with status 5xx",
             });
         }
     }
     Ok(found)
 }
 
-async fn before_status(ask: &Asker<'_>, streams: &Streams) -> Result<Option<String>> {
+/// A filter for lines with a status of 5xx, if the newest lines have a status.
+async fn server_errors(ask: &Asker<'_>, streams: &Streams) -> Result<Option<String>> {
     let answer = ask.lines(&streams.rows(), ask.times.now, FORMAT_LINES).await?;
     let LogValue::Streams(streams) = &answer.value else { return Ok(None) };
-    let found = streams
-        .iter()
-        .flat_map(|stream| &stream.entries)
-        .find_map(|entry| BEFORE_STATUS.as_ref()?.captures(&entry.line));
-    Ok(found.and_then(|found| found.get(1).or(found.get(2))).map(|text| text.as_str().to_owned()))
+    Ok(streams.iter().flat_map(|stream| &stream.entries).find_map(|entry| {
+        let is_status = |name: &&String| {
+            ["http_response_status_code", "http_status_code", "status_code", "status"].contains(&name.as_str())
+        };
+        if let Some(name) = entry.structured_metadata.iter().map(|(name, _)| name).find(is_status) {
+            return Some(format!(r#"| {name}=~"5..""#));
+        }
+        let found = BEFORE_STATUS.as_ref()?.captures(&entry.line)?;
+        Some(format!("|= {}", quote(&format!("{}5", found.get(1).or(found.get(2))?.as_str()))))
+    }))
 }
 
 impl Suspects<'_> {
@@ -186,7 +212,7 @@ impl Suspects<'_> {
         if found.is_empty()
             && let Some(rise) = rose(&exposure.lifetime()).and(rose(exposure))
         {
-            let text = format!("more {words}: {}, and {}", sum(&hits.now), words::before(sum(&hits.before)));
+            let text = format!("more {words}: {}", words::lines(hits, ask.times));
             let score = score(Probe::Patterns, rise.strength) * 0.8;
             ask.report([Candidate::new(Finding {
                 text,

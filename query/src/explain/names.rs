@@ -5,7 +5,8 @@ pub const SERVICE_LABELS: &[&str] =
     &["service_name", "job", "app", "service", "app_kubernetes_io_name", "application", "container"];
 
 /// Words for where a request ran, the narrowest first.
-const PLACES: [&str; 8] = ["pod", "instance", "host", "hostname", "node", "version", "release", "zone"];
+const PLACES: [&str; 10] =
+    ["pod", "instance", "host", "hostname", "node", "version", "release", "build", "revision", "zone"];
 /// Words for how a request ended. That failed requests have the status 500 is no news.
 const OUTCOMES: [&str; 22] = [
     "status",
@@ -42,6 +43,11 @@ pub(super) fn has_word(name: &str, words: &[&str]) -> bool {
 
 pub(super) fn is_place(name: &str) -> bool {
     has_word(name, &PLACES)
+}
+
+/// Whether a value is a pod or a machine.
+pub(super) fn is_host(name: &str) -> bool {
+    has_word(name, &PLACES[..5])
 }
 
 pub(super) fn is_outcome(name: &str) -> bool {

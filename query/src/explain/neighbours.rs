@@ -1,15 +1,17 @@
 //! The probe `neighbours`: reads the metrics of the subject's services and of suspected pods, and finds those that shifted.
 mod metric;
 
+use std::collections::BTreeMap;
+
 use trine_store::index::{MatchOp, Matcher};
 
 use self::metric::Metric;
 use super::ask::{Asker, SERIES_MAX};
 use super::breakdown;
-use super::names::{has_word, is_place, preference};
 use super::report::{Probe, Signal};
-use super::rows::{alternatives, is_reserved, matcher, one_of, selector};
-use super::scope::Scope;
+use super::rows::{alternatives, matcher, one_of, selector};
+use super::scope::{Scope, host_labels};
+use super::shift::{SHORT_BASELINE, has_baseline};
 use super::steps::best;
 use super::times::{Range, Times, duration};
 use crate::error::Result;
@@ -56,35 +58,26 @@ impl Neighbours {
     }
 
     async fn of_hosts(&mut self, ask: &Asker<'_>, hosts: &[String]) -> Result<()> {
-        if hosts.is_empty() {
-            return Ok(());
-        }
-        let mut names = ask.labels(Signal::Metrics, None, ask.times.now).await?;
-        names.retain(|name| is_place(name) && !is_reserved(name) && !has_word(name, &["version", "release", "zone"]));
-        names.sort_by_key(|name| (preference(name), name.len()));
-        for name in names {
-            let mut values = ask.labels(Signal::Metrics, Some(&name), ask.times.now).await?;
-            values.retain(|value| {
-                hosts.iter().any(|host| host == value || value.rsplit_once(':').is_some_and(|(own, _)| own == host))
-            });
-            if !values.is_empty() {
-                self.read(ask, &name, &values, SERIES_MAX).await?;
-            }
+        for (name, values) in host_labels(ask, Signal::Metrics, hosts).await? {
+            self.read(ask, &name, &values, SERIES_MAX).await?;
         }
         Ok(())
     }
 
     /// Looks at the series that have one of some values, until `series_max` have been read in all.
     async fn read(&mut self, ask: &Asker<'_>, name: &str, values: &[String], series_max: usize) -> Result<()> {
-        let own = one_of(name, values)?;
+        let (own, is_first) = (one_of(name, values)?, self.series == 0);
         let mut matchers =
             [self.unread.clone(), vec![own.clone(), matcher("__name__", MatchOp::NotRegex, REPEATING)?]].concat();
         let Times { now, before, step_ms } = ask.times;
-        let both =
-            Range { start_ms: now.start_ms.min(before.start_ms) - step_ms, end_ms: now.end_ms.max(before.end_ms) };
-        let census = ask.census(&matchers, both, &["__name__".to_owned()]).await?;
-        let mut sizes: Vec<(u64, &String)> =
-            census.labels.values().flatten().map(|(metric, series)| (*series, metric)).collect();
+        let (mut by_metric, names) = (BTreeMap::<String, u64>::new(), ["__name__".to_owned()]);
+        for range in [now, before] {
+            for (metric, series) in ask.census(&matchers, range, &names).await?.labels.into_values().flatten() {
+                let known = by_metric.entry(metric).or_default();
+                *known = series.max(*known);
+            }
+        }
+        let mut sizes: Vec<(u64, &String)> = by_metric.iter().map(|(metric, series)| (*series, metric)).collect();
         sizes.sort_unstable();
         let mut fitting = Vec::new();
         for (series, metric) in &sizes {
@@ -110,6 +103,9 @@ impl Neighbours {
         // The rate of a counter in the first step needs the value before it.
         let [now, before] = [now, before].map(|range| Range { start_ms: range.start_ms - step_ms, ..range });
         let table = ask.table_over(Signal::Metrics, &selector(&matchers), Times { now, before, step_ms }).await?;
+        if is_first && !table.values().any(has_baseline) {
+            ask.leave_unfinished(Probe::Neighbours, SHORT_BASELINE);
+        }
         report(ask, &Metric::all(table), &own).await
     }
 }

@@ -8,6 +8,7 @@ use super::report::{Label, Query, Signal};
 use super::steps::label;
 use super::times::{Range, duration};
 use crate::error::{Error, Result};
+use crate::logql;
 use crate::traceql::ast::{AttributeScope, Field, Kind, Static};
 
 pub(super) const SERVICE: &str = "resource.service.name";
@@ -119,9 +120,18 @@ impl Term {
             .filter(|_| is_label_name(name))
     }
 
-    /// A word of a line. `literal` has the delimiters around it, too.
+    /// A word of a line. `literal` has the delimiters around it, too, unless the word ends its text.
     pub(super) fn of_word(name: &str, value: &str, literal: &str) -> Option<Self> {
-        Self::new(label(name, value), false, format!("|= {}", quote(literal)), "")
+        let condition = match literal.ends_with(|c: char| c.is_ascii_alphanumeric()) {
+            true => format!("|~ {}", quote(&format!(r"{}\b", regex::escape(literal)))),
+            false => format!("|= {}", quote(literal)),
+        };
+        Self::new(label(name, value), false, condition, "")
+    }
+
+    /// Whether the filter parses. A field may be named like a keyword of LogQL.
+    pub(super) fn is_valid(&self, signal: Signal) -> bool {
+        signal != Signal::Logs || logql::parse(&format!(r#"{{a="a"}} {}"#, self.condition)).is_ok()
     }
 
     /// Whether the query of some rows asks for this value already.
@@ -160,6 +170,10 @@ pub(super) fn equals(field: &str, value: &str) -> String {
     format!("{field} = {}", Static::Str(value.to_owned()))
 }
 
+pub(super) fn differs(field: &str, value: &str) -> String {
+    format!("{field} != {}", Static::Str(value.to_owned()))
+}
+
 pub(super) fn alternatives(values: &[String]) -> String {
     values.iter().map(|value| regex::escape(value).replace("\\-", "-")).collect::<Vec<_>>().join("|")
 }
@@ -190,8 +204,7 @@ pub(super) fn label_name(name: &str) -> String {
 pub(super) fn selector(matchers: &[Matcher]) -> String {
     // Keywords such as `offset` are no names of metrics, and have no two underscores.
     let is_plain = |name: &str| is_label_name(name) && name.matches('_').count() > 1;
-    let metric =
-        matchers.iter().find(|m| m.name == "__name__").filter(|m| m.op == MatchOp::Eq && is_plain(&m.value));
+    let metric = matchers.iter().find(|m| m.name == "__name__").filter(|m| m.op == MatchOp::Eq && is_plain(&m.value));
     let pairs = matchers
         .iter()
         .filter(|m| Some(*m) != metric)
@@ -205,7 +218,7 @@ mod tests {
 
     use super::*;
     use crate::traceql::ast::{BinaryOp, Body, FieldExpr, Pipeline, SpansetExpr, Stage};
-    use crate::{logql, promql, traceql};
+    use crate::{promql, traceql};
 
     proptest! {
         #[test]

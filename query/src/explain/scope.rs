@@ -1,20 +1,21 @@
 //! Leads from the subject of a question to the services and hosts whose data the probes read.
 use trine_store::model::labels::is_label_name;
 
-use super::ask::Asker;
+use super::ask::{Asker, TIMED_OUT};
 use super::breakdown;
-use super::names::{SERVICE_LABELS, has_word};
+use super::names::{SERVICE_LABELS, has_word, is_host, preference};
 use super::report::{Label, Probe, Signal};
 use super::rows::{Rows, SERVICE, is_reserved, matchers_of};
 use super::steps::{Labels, best, get};
+use super::times::Range;
 use crate::error::{Error, Result};
 use crate::logql::ast::{LogExpr, Stage};
 use crate::traceql::ast::{Body, MetricsExpr};
 use crate::{logql, promql, traceql};
 
 /// Services of the subject itself, and with those of their traces.
-const OWN_MAX: usize = 8;
-const SERVICES_MAX: usize = 50;
+const OWN_MAX: usize = 20;
+pub(super) const SERVICES_MAX: usize = 50;
 /// Labels that are searched for a service if no usual one has it.
 const LABELS_MAX: usize = 30;
 
@@ -27,6 +28,9 @@ pub enum Subject {
     TraceQl(String),
 }
 
+/// Labels, each with some of its values.
+type Named = Vec<(String, Vec<String>)>;
+
 #[derive(Default)]
 pub(super) struct Scope {
     /// Those of the subject come first.
@@ -38,23 +42,22 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    /// Fails if the subject is no valid query.
+    /// Fails if the subject is no valid query, or meets a limit.
     pub(super) async fn of(ask: &Asker<'_>, subject: &Subject) -> Result<Self> {
         let mut scope = Self::default();
-        match subject {
-            Subject::Service(name) => scope.services.push(name.clone()),
-            Subject::PromQl(query, labels) => {
-                let terms = breakdown::terms(&promql::parser::parse(query)?, labels)?;
-                let series = ask.attempt(&[Probe::Breakdown], Box::pin(breakdown::of_subject(ask, &terms))).await?;
-                scope.name_after(&[series, vec![labels.clone()]].concat());
+        match scope.of_subject(ask, subject).await {
+            Err(Error::Timeout) => {
+                let all = [
+                    Probe::Attributes,
+                    Probe::Origin,
+                    Probe::Patterns,
+                    Probe::Fields,
+                    Probe::Breakdown,
+                    Probe::Neighbours,
+                ];
+                all.into_iter().for_each(|probe| ask.leave_unfinished(probe, TIMED_OUT));
             }
-            Subject::LogQl(query, labels) => scope.of_lines(ask, lines_of(query, labels)?).await?,
-            Subject::TraceQl(query) => {
-                let spans = spans_of(query)?;
-                scope.services = services_of(ask, &spans.text()).await?;
-                scope.services.truncate(OWN_MAX);
-                scope.spans = Some(spans);
-            }
+            ended => ended?,
         }
         if !scope.services.is_empty() {
             let traces = format!("{} && {{}}", Rows::of_services(&scope.services).text());
@@ -70,6 +73,25 @@ impl Scope {
         Ok(scope)
     }
 
+    async fn of_subject(&mut self, ask: &Asker<'_>, subject: &Subject) -> Result<()> {
+        match subject {
+            Subject::Service(name) => self.services.push(name.clone()),
+            Subject::PromQl(query, labels) => {
+                let terms = breakdown::terms(&promql::parser::parse(query)?, labels)?;
+                let series = breakdown::of_subject(ask, &terms).await?;
+                self.name_after(&[series, vec![labels.clone()]].concat());
+            }
+            Subject::LogQl(query, labels) => self.of_lines(ask, lines_of(query, labels)?).await?,
+            Subject::TraceQl(query) => {
+                let spans = spans_of(query)?;
+                self.services = services_of(ask, &spans.text()).await?;
+                self.services.truncate(OWN_MAX);
+                self.spans = Some(spans);
+            }
+        }
+        Ok(())
+    }
+
     async fn of_lines(&mut self, ask: &Asker<'_>, lines: LogExpr) -> Result<()> {
         let query = Rows::new(Signal::Logs, lines.to_string()).count(&SERVICE_LABELS.join(", "), ask.times.now.ms());
         let busiest = best(ask.instant(Signal::Logs, &query, ask.times.now).await?, OWN_MAX, |(_, count)| *count);
@@ -80,22 +102,28 @@ impl Scope {
 
     fn name_after(&mut self, series: &[Labels]) {
         for labels in series {
-            // With any other name, the job is often that of an exporter for the whole cluster.
+            // The job and the service are often those of an exporter for the whole cluster.
+            add(&mut self.services, get(labels, "container"), OWN_MAX);
             let names = SERVICE_LABELS.iter().filter(|name| **name != "job").chain(&["job"]);
             let service = names.map(|name| get(labels, name)).find(|value| !matches!(*value, "" | "unknown_service"));
             add(&mut self.services, service.map_or("", without_namespace), OWN_MAX);
-            let hosts = labels.iter().filter(|label| has_word(&label.name, &["pod", "instance", "host", "hostname"]));
+            let hosts = labels.iter().filter(|label| is_host(&label.name));
             add(
                 &mut self.hosts,
-                hosts.min_by_key(|label| !has_word(&label.name, &["pod"])).map_or("", |label| &label.value),
+                hosts.min_by_key(|label| preference(&label.name)).map_or("", |label| &label.value),
                 OWN_MAX,
             );
         }
     }
 
     /// The labels of streams or series that name the services, each with its values. The best label comes first.
-    pub(super) async fn labels(&self, ask: &Asker<'_>, signal: Signal) -> Result<Vec<(String, Vec<String>)>> {
-        let mut names = ask.labels(signal, None, ask.times.now).await?;
+    pub(super) async fn labels(&self, ask: &Asker<'_>, signal: Signal) -> Result<Named> {
+        let found = self.labels_in(ask, signal, ask.times.now).await?;
+        if found.is_empty() { self.labels_in(ask, signal, ask.times.before).await } else { Ok(found) }
+    }
+
+    async fn labels_in(&self, ask: &Asker<'_>, signal: Signal, range: Range) -> Result<Named> {
+        let mut names = ask.labels(signal, None, range).await?;
         names.retain(|name| is_label_name(name) && !is_reserved(name) && !self.services.is_empty());
         let usual = |name: &String| SERVICE_LABELS.iter().position(|known| known == name);
         names.sort_by_key(|name| {
@@ -106,7 +134,7 @@ impl Scope {
             if usual(&name).is_none() && !found.is_empty() {
                 break;
             }
-            let mut values = ask.labels(signal, Some(&name), ask.times.now).await?;
+            let mut values = ask.labels(signal, Some(&name), range).await?;
             values.retain(|value| {
                 self.services.iter().any(|service| service == value || service == without_namespace(value))
             });
@@ -116,6 +144,27 @@ impl Scope {
         }
         Ok(best(found, usize::MAX, |(_, values)| values.len() as f64))
     }
+}
+
+/// The labels of streams or series that name some pods or machines, the narrowest first.
+pub(super) async fn host_labels(ask: &Asker<'_>, signal: Signal, hosts: &[String]) -> Result<Named> {
+    let mut found = Named::new();
+    if hosts.is_empty() {
+        return Ok(found);
+    }
+    let mut names = ask.labels(signal, None, ask.times.now).await?;
+    names.retain(|name| is_host(name) && !is_reserved(name));
+    names.sort_by_key(|name| (preference(name), name.len()));
+    for name in names {
+        let mut values = ask.labels(signal, Some(&name), ask.times.now).await?;
+        values.retain(|value| {
+            hosts.iter().any(|host| host == value || value.rsplit_once(':').is_some_and(|(own, _)| own == host))
+        });
+        if !values.is_empty() {
+            found.push((name, values));
+        }
+    }
+    Ok(found)
 }
 
 fn add(names: &mut Vec<String>, name: &str, max: usize) {

@@ -18,6 +18,12 @@ pub(super) const STRICT: Bar = Bar { spreads: 5.0, steps: 0.3 };
 /// For the series that the user asks about. A short spike counts.
 pub(super) const LENIENT: Bar = Bar { spreads: 3.0, steps: 0.1 };
 
+pub(super) const SHORT_BASELINE: &str = "the baseline has too few samples; choose a shorter range, or another baseline";
+
+pub(super) fn has_baseline(steps: &Steps) -> bool {
+    present(&steps.before).count() >= BASELINE_STEPS_MIN
+}
+
 /// Whether two levels differ enough to matter.
 pub(super) fn has_changed(before: f64, now: f64) -> bool {
     before.is_finite() && now.is_finite() && (now - before).abs() > CHANGE_MIN * before.abs()

@@ -3,6 +3,10 @@ mod operations;
 mod origin;
 mod slow;
 
+use std::collections::BTreeSet;
+
+use trine_store::model::Value;
+
 use self::operations::{Operation, Operations};
 use super::ask::Asker;
 use super::contrast::{Comparison, FACTOR, Role, TESTS};
@@ -18,11 +22,13 @@ use crate::error::Result;
 const COMPARISONS_MAX: usize = 5;
 const FAILED: &str = "status = error";
 /// Some libraries leave the status unset.
-const SERVER_ERROR: &str = "span.http.response.status_code >= 500 || span.http.status_code >= 500";
+const HTTP_STATUS: [&str; 2] = ["span.http.response.status_code", "span.http.status_code"];
 
 /// The failed or slow spans of a service or of one of its operations.
 struct Trouble {
     operation: Operation,
+    /// The spans that are compared: those of the operation, without names that are always slow.
+    all: Rows,
     condition: String,
     /// Such as "failed" or "took over 270ms".
     verb: String,
@@ -31,7 +37,7 @@ struct Trouble {
 
 impl Trouble {
     fn rows(&self) -> Rows {
-        self.operation.rows().and(&self.condition)
+        self.all.and(&self.condition)
     }
 }
 
@@ -66,10 +72,25 @@ async fn of_selection(ask: &Asker<'_>, operations: &Operations, selected: &Rows)
     Ok(())
 }
 
+/// The shortest condition for the failed spans of these services.
+async fn failure(ask: &Asker<'_>, operations: &Operations) -> Result<String> {
+    let query = format!(
+        "{} | count_over_time() by ({})",
+        operations.rows.and("status != error").text(),
+        HTTP_STATUS.join(", ")
+    );
+    let answer = ask.spans(&query, ask.times.now, ask.times.now.ms()).await?;
+    let unmarked = answer.series.iter().flat_map(|series| &series.labels).filter_map(|(name, status)| match status {
+        Value::Int(500..600) => Some(format!(" || {name} >= 500")),
+        Value::Str(text) if text.len() == 3 && text.starts_with('5') => Some(format!(r#" || {name} =~ "5..""#)),
+        _ => None,
+    });
+    let unmarked = String::from_iter(unmarked.collect::<BTreeSet<_>>());
+    Ok(if unmarked.is_empty() { FAILED.to_owned() } else { format!("({FAILED}{unmarked})") })
+}
+
 async fn of_failures(ask: &Asker<'_>, operations: &Operations) -> Result<()> {
-    let unmarked = operations.rows.and("status != error").and(&format!("({SERVER_ERROR})"));
-    let has_unmarked = ask.count("", &unmarked, ask.times.now).await?.value > 0.0;
-    let condition = if has_unmarked { format!("({FAILED} || {SERVER_ERROR})") } else { FAILED.to_owned() };
+    let condition = failure(ask, operations).await?;
     let counts = operations.count(ask, &operations.rows.and(&condition)).await?;
     let has_risen = |operation: &Operation| rise(&counts[operation], operations.spans(operation), 2.0, TESTS).is_some();
     // An operation is compared by itself if the usual failures of its service would hide it.
@@ -79,6 +100,7 @@ async fn of_failures(ask: &Asker<'_>, operations: &Operations) -> Result<()> {
         if sum(&hits.now) >= COUNT_MIN && (operation.name.is_none() || is_hidden(operation)) {
             failed.push(Trouble {
                 operation: operation.clone(),
+                all: operation.rows(),
                 condition: condition.clone(),
                 verb: "failed".to_owned(),
                 hits: hits.clone(),
@@ -102,7 +124,7 @@ async fn compare(ask: &Asker<'_>, operations: &Operations, troubles: Vec<Trouble
     });
     for trouble in &troubles {
         let Trouble { operation, verb, hits, .. } = trouble;
-        let (all, selected, exposure) = (&operation.rows(), &trouble.rows(), operations.spans(operation));
+        let (all, selected, exposure) = (&trouble.all, &trouble.rows(), operations.spans(operation));
         let role = if origins.is_empty() || is_origin(trouble) { Role::Origin } else { Role::Caller };
         let words = format!("traces that {verb} in {operation}");
         ask.report(Comparison { all, selected, hits, exposure, words, role }.run(ask).await?);

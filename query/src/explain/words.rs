@@ -4,6 +4,8 @@ use trine_store::go_string::quote;
 use super::counts::Share;
 use super::names::has_word;
 use super::report::Label;
+use super::steps::{Steps, sum};
+use super::times::{Times, duration};
 use crate::logql::templates::start_of;
 
 pub(super) const RECURS: &str = "; the baseline has such bursts, too";
@@ -11,9 +13,13 @@ const TEXT_BYTES_MAX: usize = 200;
 /// Labels that a sentence spells out.
 const LABELS_MAX: usize = 4;
 
+/// A text with many quotes, such as JSON, reads better in backticks.
 pub(super) fn quoted(text: &str) -> String {
     let start = start_of(text, TEXT_BYTES_MAX);
-    quote(start) + if start.len() < text.len() { "…" } else { "" }
+    let is_raw =
+        start.contains('"') && quote(&start.replace('"', "'")).len() == start.len() + 2 && !start.contains('`');
+    let quoted = if is_raw { format!("`{start}`") } else { quote(start) };
+    quoted + if start.len() < text.len() { "…" } else { "" }
 }
 
 /// A name, in quotes only if it has unusual characters.
@@ -41,9 +47,16 @@ pub(super) fn percent(share: Share) -> String {
     }
 }
 
-/// A count of the baseline.
-pub(super) fn before(count: f64) -> String {
-    if count > 0.0 { format!("{count} in the baseline") } else { "none in the baseline".to_owned() }
+/// The lines of both ranges. These differ in length, so the text has that, too.
+pub(super) fn lines(steps: &Steps, times: Times) -> String {
+    let before =
+        Some(sum(&steps.before)).filter(|lines| *lines > 0.0).map_or("none".to_owned(), |lines| lines.to_string());
+    format!(
+        "{} lines in {}, and {before} in the baseline of {}",
+        sum(&steps.now),
+        duration(times.now.ms()),
+        duration(times.before.ms())
+    )
 }
 
 /// Such as "rose from 212 MiB to 498 MiB". The name of the metric gives the unit.

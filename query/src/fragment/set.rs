@@ -130,6 +130,8 @@ struct SetMessage {
 pub struct Set {
     pub(crate) filter: Filter,
     values: ValueSet,
+    /// Whether an id ends with each byte, if the set has only ids. Two digits then rule out most texts for a small set.
+    endings: Option<[bool; 256]>,
     digest: u128,
     matcher: OnceLock<(Matcher, Charge)>,
     memory: Account,
@@ -152,7 +154,10 @@ impl Set {
         values.extend(listed.iter().map(String::as_str))?;
         let (ids, []) = ids.as_chunks::<16>() else { return Err(corrupt("a trace id is cut off")) };
         ids.iter().try_for_each(|id| values.insert_id(u128::from_be_bytes(*id)))?;
-        Ok(Self { filter, values, digest: xxh3_128(bytes), matcher: OnceLock::new(), memory: memory.clone() })
+        let mut endings = [false; 256];
+        values.ids.iter().for_each(|id| endings[usize::from(*id as u8)] = true);
+        let endings = values.texts.is_empty().then_some(endings);
+        Ok(Self { filter, values, endings, digest: xxh3_128(bytes), matcher: OnceLock::new(), memory: memory.clone() })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -160,6 +165,12 @@ impl Set {
     }
 
     pub(crate) fn contains(&self, value: &str) -> bool {
+        if let Some(endings) = &self.endings {
+            let ending = value.get(value.len().saturating_sub(2)..).and_then(trace_id::parse);
+            if !ending.is_some_and(|byte| endings[byte as usize]) {
+                return false;
+            }
+        }
         self.values.id_of(value).map_or_else(|| self.values.texts.contains(value), |id| self.contains_id(id))
     }
 

@@ -1,4 +1,6 @@
 //! Takes a PromQL query apart into the series that it aggregates.
+use std::collections::BTreeSet;
+
 use trine_store::go_string::quote;
 use trine_store::index::Matcher;
 
@@ -10,12 +12,11 @@ use crate::explain::scope::selects_nothing;
 use crate::promql::ast::{Expr, Selector, ValueType};
 use crate::promql::{self, parser};
 
-/// A ratio has two.
-const TERMS_MAX: usize = 2;
-
 /// An expression without aggregations.
 pub(in crate::explain) struct Term {
     expr: Expr,
+    /// Whether it counts only if the terms before it have no series.
+    pub(super) is_substitute: bool,
     /// The labels of an alert. Series with other values are left out.
     pub(super) within: Vec<Label>,
 }
@@ -23,20 +24,29 @@ pub(in crate::explain) struct Term {
 pub(in crate::explain) fn terms(query: &Expr, within: &[Label]) -> Result<Vec<Term>> {
     let mut found = Vec::new();
     collect(query, &mut found);
-    found.retain(|expr| !selectors(&mut expr.clone()).is_empty());
+    let mut texts = BTreeSet::new();
+    found.retain(|expr| !selectors(&mut expr.clone()).is_empty() && texts.insert(promql::text(expr)));
     if found.is_empty() {
         return Err(selects_nothing("series", "sum(rate(http_requests_total[5m]))"));
     }
-    Ok(found.into_iter().take(TERMS_MAX).map(|expr| Term { expr, within: within.to_vec() }).collect())
+    Ok(found
+        .into_iter()
+        .map(|expr| Term { is_substitute: reads_buckets(&expr), expr, within: within.to_vec() })
+        .collect())
+}
+
+fn reads_buckets(expr: &Expr) -> bool {
+    matches!(expr, Expr::Call { function, .. } if matches!(function.name, "histogram_quantile" | "histogram_fraction"))
 }
 
 fn collect(expr: &Expr, found: &mut Vec<Expr>) {
     let mut expr = expr.unparen().clone();
-    if matches!(&expr, Expr::Call { function, .. } if function.name.starts_with("histogram_") && function.name != "histogram_count")
-    {
+    if reads_buckets(&expr) {
         let mut inner = Vec::new();
         operands(&mut expr).into_iter().for_each(|operand| collect(operand, &mut inner));
         found.extend(inner.into_iter().filter_map(observed_sum));
+        // A recording rule may have only the buckets.
+        found.push(expr);
     } else if expr.value_type() == ValueType::Vector && !hides_series(&mut expr) {
         found.push(expr);
     } else {
@@ -61,7 +71,11 @@ fn hides_series(expr: &mut Expr) -> bool {
     match expr {
         Expr::Aggregate { .. } => true,
         Expr::Binary { op, .. } if op.is_comparison() || op.is_set() => true,
-        Expr::Call { function, .. } if function.name == "histogram_count" => false,
+        Expr::Call { function, .. }
+            if matches!(function.name, "histogram_count" | "histogram_sum" | "histogram_avg") =>
+        {
+            false
+        }
         _ => operands(expr).into_iter().any(hides_series),
     }
 }
@@ -86,6 +100,10 @@ fn selectors(expr: &mut Expr) -> Vec<&mut Selector> {
 }
 
 impl Term {
+    pub(super) fn is_rate(&self) -> bool {
+        matches!(&self.expr, Expr::Call { function, .. } if matches!(function.name, "rate" | "increase"))
+    }
+
     /// The expression for the series that have some labels.
     pub(super) fn text(&self, labels: &[Label]) -> String {
         let (mut expr, plain) = (self.expr.clone(), promql::text(&self.expr));
@@ -129,7 +147,12 @@ mod tests {
         ] {
             let found = terms(&parser::parse(query).unwrap(), &[]).unwrap();
             assert_eq!(
-                found.iter().map(|term| term.text(&[label("p", "$")])).collect::<Vec<_>>().join(" ; "),
+                found
+                    .iter()
+                    .filter(|term| !term.is_substitute)
+                    .map(|term| term.text(&[label("p", "$")]))
+                    .collect::<Vec<_>>()
+                    .join(" ; "),
                 expected
             );
         }

@@ -9,13 +9,15 @@ use crate::explain::rows::Term;
 use crate::logql::templates::start_of;
 use crate::logql::{LogEntry, logfmt_pairs};
 
+/// Name of a word that has none.
+pub(super) const WORD: &str = "text";
 const JSON: &str = r#"| json | __error__="""#;
 const LOGFMT: &str = "| logfmt";
 /// Bytes of a line that is parsed, and of a text whose words count.
 const LINE_BYTES_MAX: usize = 16 << 10;
 const TEXT_BYTES_MAX: usize = 512;
 const FIELDS_MAX: usize = 100;
-const DELIMITERS: [char; 15] = [' ', '\t', '\n', '"', '\'', ',', ';', '|', '?', '[', ']', '(', ')', '{', '}'];
+const DELIMITERS: [char; 14] = [' ', '\t', '"', '\'', ',', ';', '|', '?', '[', ']', '(', ')', '{', '}'];
 
 pub(super) fn terms(stream: &Labels, entry: &LogEntry) -> BTreeSet<Term> {
     let own = || entry.structured_metadata.iter().chain(&entry.parsed);
@@ -55,12 +57,13 @@ fn flatten(name: &str, value: Value, fields: &mut Vec<(String, String)>) {
     }
 }
 
-/// Adds pairs, paths, addresses and names with digits. Prose belongs to the pattern, and times and sizes tell nothing.
+/// Adds pairs, paths, addresses and names with digits. Prose and stack traces belong to the pattern, and times and sizes tell nothing.
 fn add_words(text: &str, terms: &mut BTreeSet<Term>) {
-    let (text, mut start, mut previous) = (start_of(text, TEXT_BYTES_MAX), 0, "");
+    let (text, mut start, mut previous) = (start_of(text, TEXT_BYTES_MAX).lines().next().unwrap_or_default(), 0, "");
     let is_access_line = text.contains(" HTTP/");
     for piece in text.split(DELIMITERS) {
-        let literal = &text[start - usize::from(start > 0)..text.len().min(start + piece.len() + 1)];
+        let (first, end) = (start - usize::from(start > 0), text.len().min(start + piece.len() + 1));
+        let literal = &text[first..end];
         start += piece.len() + 1;
         let word = piece.trim_end_matches([':', '.']);
         let is_time =
@@ -72,8 +75,10 @@ fn add_words(text: &str, terms: &mut BTreeSet<Term>) {
             && previous.chars().all(char::is_alphabetic);
         terms.extend(match word.split_once('=') {
             Some((name, value)) => Term::of_word(name, value, literal),
-            None if is_owner => Term::of_word(previous, word, literal),
-            None if !is_time && (is_name || word.matches('.').count() > 1) => Term::of_word("text", word, literal),
+            None if is_owner => {
+                Term::of_word(previous, word, &text[text[..first].rfind(previous).unwrap_or(first)..end])
+            }
+            None if !is_time && (is_name || word.matches('.').count() > 1) => Term::of_word(WORD, word, literal),
             None => None,
         });
         previous = if word.is_empty() { previous } else { word };

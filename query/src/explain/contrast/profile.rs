@@ -36,7 +36,19 @@ pub(in crate::explain) struct Profile {
 impl Profile {
     /// `steps` has the number of rows in each step of the range.
     pub(in crate::explain) async fn of(ask: &Asker<'_>, rows: &Rows, range: Range, steps: &[f64]) -> Result<Self> {
-        let (total, wanted) = (sum(steps), if rows.signal == Signal::Spans { SPANS } else { LINES });
+        Self::of_part(ask, rows, range, steps, f64::INFINITY).await
+    }
+
+    /// Looks at about `rows_max` rows. Rare rows cost as much as the time that they are spread over.
+    pub(super) async fn of_part(
+        ask: &Asker<'_>,
+        rows: &Rows,
+        range: Range,
+        steps: &[f64],
+        rows_max: f64,
+    ) -> Result<Self> {
+        let (total, wanted) =
+            (sum(steps), if rows.signal == Signal::Spans { rows_max.clamp(LINES, SPANS) } else { LINES });
         let mut profile =
             Self { counts: BTreeMap::new(), size: 0.0, scale: (total / wanted).max(1.0), held: ask.charge(0)? };
         let parts = if total > wanted { moments(range, steps, wanted) } else { vec![range] };
@@ -92,6 +104,12 @@ impl Profile {
 
     pub(in crate::explain) fn terms(&self) -> impl Iterator<Item = &Term> {
         self.counts.keys()
+    }
+
+    /// Whether the name of a value has other values, too.
+    pub(in crate::explain) fn varies(&self, term: &Term) -> bool {
+        let near = self.counts.range(..term).next_back().into_iter().chain(self.counts.range(term..).take(2));
+        near.map(|(other, _)| other).any(|other| other.label.name == term.label.name && other != term)
     }
 
     /// Rows with a value in the sample.

@@ -7,17 +7,19 @@ use crate::error::Result;
 use crate::explain::ask::Asker;
 use crate::explain::contrast::TESTS;
 use crate::explain::counts::{COUNT_MIN, Rise, rise};
-use crate::explain::names::{has_word, is_outcome, is_place, preference};
+use crate::explain::names::{SERVICE_LABELS, has_word, is_outcome, is_place, preference};
 use crate::explain::rank::{Candidate, score};
 use crate::explain::report::{Finding, Label, Probe, Signal};
 use crate::explain::rows::{self, is_reserved, matchers_of, one_of, selector};
 use crate::explain::shift::{LENIENT, STRICT, has_changed, shift};
-use crate::explain::steps::{Labels, Steps, Table, best, get, label, present, sum};
+use crate::explain::steps::{Labels, Steps, Table, best, get, label, sum};
 use crate::explain::times::{Times, duration};
 use crate::explain::words;
 
 const ERROR_WORDS: [&str; 9] =
     ["error", "errors", "failed", "failure", "failures", "timeout", "timeouts", "unavailable", "internal"];
+/// Scrapes that show their interval.
+const SCRAPES_MIN: usize = 8;
 /// Words for events of which a single one matters.
 const RARE_EVENTS: [&str; 3] = ["restarts", "oom", "panics"];
 
@@ -46,8 +48,11 @@ impl Metric {
             series.insert(labels, steps);
         }
         let mut all: Vec<Self> = Vec::new();
+        let families: BTreeSet<String> =
+            by_name.keys().filter_map(|name| name.strip_suffix("_sum")).map(str::to_owned).collect();
         for (name, series) in by_name {
-            let mut metric = Self::new(name, series);
+            let has_sibling = name.rsplit_once('_').is_some_and(|(family, _)| families.contains(family));
+            let mut metric = Self::new(name, series, has_sibling);
             let count = metric.name.strip_suffix("_sum").map(|family| format!("{family}_count"));
             if let Some(at) = count.and_then(|count| all.binary_search_by(|known| known.name.cmp(&count)).ok()) {
                 metric.divide_by(&all[at]);
@@ -57,19 +62,24 @@ impl Metric {
         all
     }
 
-    fn new(name: String, mut series: Table) -> Self {
+    /// `has_sibling` tells a `_count` with a `_sum` from a gauge of that name.
+    fn new(name: String, mut series: Table, has_sibling: bool) -> Self {
         let moves = |is: fn(&f64, &f64) -> bool| {
             series.values().flat_map(|steps| steps.before.windows(2)).filter(|pair| is(&pair[0], &pair[1])).count()
         };
         let (ups, downs) = (moves(f64::lt), moves(f64::gt));
         let is_named = ["_count", "_sum"].iter().any(|suffix| name.ends_with(suffix));
-        let is_counter =
-            name.ends_with("_total") || 10 * downs <= ups && is_named || downs == 0 && ups >= 20 * series.len();
+        let is_counter = name.ends_with("_total")
+            || 10 * downs <= ups && is_named && (ups > 0 || has_sibling)
+            || downs == 0 && ups >= 20 * series.len();
         let value = |pair: &[f64]| {
             if is_counter && (pair[1] >= pair[0] || pair[0].is_nan()) { pair[1] - pair[0] } else { pair[1] }
         };
         for values in series.values_mut().flat_map(|steps| [&mut steps.before, &mut steps.now]) {
             *values = values.windows(2).map(value).collect();
+        }
+        if is_counter {
+            even_out(&mut series);
         }
         Self { name, kind: if is_counter { Kind::Counter } else { Kind::Gauge }, series }
     }
@@ -88,7 +98,7 @@ impl Metric {
         let is_few = |steps: &Steps| {
             self.kind == Kind::Counter
                 && sum(&steps.now).max(sum(&steps.before)) < COUNT_MIN
-                && present(&steps.now).all(|events| events.fract() == 0.0)
+                && !self.name.ends_with("_seconds_total")
         };
         let shifts = self.series.iter().filter(|(_, steps)| is_rare || !is_few(steps));
         let shifts =
@@ -99,11 +109,16 @@ impl Metric {
         let mut telling: Labels = own.iter().filter(tells).cloned().collect();
         let is_common = |label: &Label| shifts.iter().all(|(labels, _)| labels.contains(label));
         telling.sort_by_cached_key(|label| (!is_common(label), preference(&label.name)));
+        // The narrowest place implies the others, and the service.
+        let is_implied = |label: &Label| is_place(&label.name) || SERVICE_LABELS.contains(&label.name.as_str());
+        if let [_, rest @ ..] = &mut telling[..] {
+            rest.sort_by_cached_key(|label| (!is_common(label), is_implied(label)));
+        }
         let common = telling.iter().take_while(|label| is_common(label)).count();
         Some(Shifted { metric: self, own, telling, common, others: shifts.len() - 1, strength })
     }
 
-    /// Matchers for the series that count failures, if their sum has risen. Such series often begin with the first failure.
+    /// Matchers for the series that count failures, if these have risen. Such series often begin with the first failure.
     pub(super) fn risen_errors(&self, times: Times) -> Option<(Vec<Matcher>, Rise)> {
         let is_failure = |Label { name, value }: &&Label| {
             (value.len() == 3 && value.starts_with('5') || has_word(value, &ERROR_WORDS)) && is_outcome(name)
@@ -118,16 +133,47 @@ impl Metric {
                 failures.iter().filter(|label| label.name == *name).map(|label| label.value.clone()).collect();
             matchers.push(one_of(name, &values).ok()?);
         }
-        let failing =
-            self.series.iter().filter(|(labels, _)| matchers[1..].iter().all(|m| m.matches(get(labels, &m.name))));
-        let hits = Steps::total(times, failing.map(|(_, steps)| steps));
-        let exposure = match failures.is_empty() {
-            true => self.series.values().fold(Steps::filled(times, 0.0), |alive, steps| {
-                alive.zip(steps, |a, b| a.max(f64::from(b.is_finite())))
-            }),
-            false => Steps::total(times, self.series.values()),
-        };
-        Some((matchers, rise(&hits, &exposure, 2.0, TESTS).filter(|rise| !rise.recurs)?))
+        // The usual failures of the whole may hide those of one pod or customer.
+        let mut groups: BTreeMap<Option<&Label>, [Vec<&Steps>; 2]> = BTreeMap::new();
+        for (labels, steps) in &self.series {
+            let is_failing = matchers[1..].iter().all(|matcher| matcher.matches(get(labels, &matcher.name)));
+            for label in labels.iter().filter(|label| !is_outcome(&label.name)).map(Some).chain([None]) {
+                let [failing, all] = groups.entry(label).or_default();
+                failing.extend(is_failing.then_some(steps));
+                all.push(steps);
+            }
+        }
+        let alive = self
+            .series
+            .values()
+            .fold(Steps::filled(times, 0.0), |alive, steps| alive.zip(steps, |a, b| a.max(f64::from(b.is_finite()))));
+        let rises = groups.values().filter_map(|group| {
+            let [hits, all] = group.each_ref().map(|series| Steps::total(times, series.iter().copied()));
+            rise(&hits, if failures.is_empty() { &alive } else { &all }, 2.0, TESTS * groups.len())
+                .filter(|rise| !rise.recurs)
+        });
+        Some((matchers, rises.max_by(|a, b| a.z.total_cmp(&b.z))?))
+    }
+}
+
+/// Spreads each increase over the steps since the scrape before it, if scrapes are further apart than steps.
+fn even_out(series: &mut Table) {
+    let pauses = |steps: &Steps| {
+        let runs: Vec<usize> = steps.before.split(|increase| *increase > 0.0).map(<[f64]>::len).collect();
+        let inner = runs.get(1..runs.len() - 1).filter(|inner| inner.len() >= SCRAPES_MIN)?;
+        Some((*inner.iter().max()?, *inner.iter().min()?))
+    };
+    // The busiest series grows with each scrape.
+    let Some((pause, _)) = series.values().filter_map(pauses).min().filter(|(max, min)| *min > 0 && max - min <= 1)
+    else {
+        return;
+    };
+    for values in series.values_mut().flat_map(|steps| [&mut steps.before, &mut steps.now]) {
+        for (at, run) in values.split_inclusive_mut(|increase| *increase != 0.0).enumerate() {
+            let (increase, first) = (run[run.len() - 1], run.len().saturating_sub(pause + 1));
+            let steps = if at == 0 { pause + 1 } else { run.len() - first };
+            run[first..].fill(if increase == 0.0 { f64::NAN } else { increase / steps as f64 });
+        }
     }
 }
 
@@ -205,5 +251,23 @@ impl Shifted<'_> {
             plot: Some(steps.zip(steps, |value, _| value / step_s).plot(times, title.to_owned())),
         };
         Ok(Some(Candidate::new(finding)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shifts(name: &str, value: fn(i32) -> i32) -> bool {
+        let [before, now] = [0..=60, 60..=70].map(|steps| steps.map(value).map(f64::from).collect());
+        Metric::all(Table::from([(vec![label("__name__", name)], Steps { before, now })]))[0].shifted().is_some()
+    }
+
+    #[test]
+    fn a_counter_counts_by_its_rate_also_with_resets_and_rare_scrapes() {
+        assert!(!shifts("a_total", |at| at % 65 * 100 + 100) && !shifts("a_total", |at| at / 3 * 100));
+        assert!(shifts("a_total", |at| at / 3 * 100 + (at - 60).max(0) / 3 * 50));
+        assert!(shifts("a_total", |at| at.min(60) / 3 * 100));
+        assert!(shifts("thread_count", |at| if at > 60 { 400 } else { 40 }));
     }
 }

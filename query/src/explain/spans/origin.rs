@@ -63,7 +63,8 @@ struct Origin<'a> {
 impl Origin<'_> {
     async fn finding(&self, ask: &Asker<'_>, everything: &Profile) -> Result<Option<Candidate>> {
         let Self { operation, trouble: Trouble { condition, verb, .. }, rise, noun } = self;
-        let (all, rows) = (operation.rows(), operation.rows().and(condition));
+        let all = if operation.name.is_some() { operation.rows() } else { self.trouble.all.clone() };
+        let rows = all.and(condition);
         let mut counts = Vec::new();
         for (range, when) in [(ask.times.now, ""), (ask.times.before, " in the baseline")] {
             counts.push(ask.count(&format!("traces{when}"), &all, range).await?);
@@ -104,9 +105,7 @@ impl Origin<'_> {
 
 /// The values that nearly all spans of an origin have, the rarest first. They name its peer, or its only pod.
 fn common_labels(operation: &Operation, own: &Profile, everything: &Profile, share_min: f64) -> Labels {
-    let is_constant = |term: &Term| {
-        term.is_of_source && !everything.terms().any(|other| other.label.name == term.label.name && other != term)
-    };
+    let is_constant = |term: &Term| term.is_of_source && !everything.varies(term);
     let is_said = |term: &Term| term.label.value == operation.service || term.label.name == "name";
     let mut terms: Vec<&Term> = own.terms().filter(|term| own.share(term) >= share_min).collect();
     terms.retain(|term| {

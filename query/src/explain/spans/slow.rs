@@ -9,9 +9,11 @@ use super::operations::{Operation, Operations};
 use crate::error::Result;
 use crate::explain::ask::Asker;
 use crate::explain::contrast::TESTS;
-use crate::explain::counts::{COUNT_MIN, Rise, rise};
+use crate::explain::counts::{COUNT_MIN, rise};
 use crate::explain::report::Signal;
+use crate::explain::rows::{Rows, differs};
 use crate::explain::steps::{Steps, best, sum};
+use crate::explain::times::Range;
 
 /// Factor by which slow spans must rise.
 const FACTOR: f64 = 2.0;
@@ -19,58 +21,79 @@ const FACTOR: f64 = 2.0;
 const MARGIN: f64 = 1.1;
 const SLOW_SHARE_MAX: f64 = 0.05;
 const TROUBLES_MAX: usize = 8;
+/// Names that the limit of a whole service may leave out.
+const LEFT_OUT_MAX: usize = 10;
+
+/// A duration above which the spans of an operation seem to have risen.
+struct Limit {
+    operation: Operation,
+    all: Rows,
+    ns: f64,
+    /// Orders the limits of one search.
+    clarity: f64,
+}
 
 pub(super) async fn find(ask: &Asker<'_>, operations: &Operations) -> Result<Vec<Trouble>> {
     let tests = operations.durations.values().map(|powers| powers.len().div_ceil(2)).sum::<usize>().max(TESTS);
-    let mut by_service: BTreeMap<&str, Vec<(&Operation, f64, Rise)>> = BTreeMap::new();
-    for (operation, powers) in &operations.durations {
-        if let Some((limit_ns, rise)) = best_limit(ask, powers, tests) {
-            by_service.entry(&operation.service).or_default().push((operation, limit_ns, rise));
+    let all: Vec<_> = operations.durations.iter().collect();
+    let mut limits = Vec::new();
+    for service in all.chunk_by(|a, b| a.0.service == b.0.service) {
+        let (whole, names) = (service[0], &service[1..]);
+        let named = best(names.iter().filter_map(|own| best_limit(ask, *own, &[], tests)), 2, |limit| limit.clarity);
+        // One limit for the whole service is simpler, so it wins unless that of a name is much clearer.
+        match best_limit(ask, whole, names, tests)
+            .filter(|own| named.iter().all(|other| other.clarity < 1.2 * own.clarity))
+        {
+            Some(limit) => limits.push(limit),
+            None => limits.extend(named),
         }
     }
-    let mut chosen = Vec::new();
-    for risen in by_service.into_values() {
-        // One limit for the whole service is simpler, unless the usual spans of another name drown the slow ones.
-        let mut risen =
-            best(risen, 2, |(operation, _, rise)| rise.z * if operation.name.is_none() { 1.2 } else { 1.0 });
-        let is_whole = risen[0].0.name.is_none();
-        risen.retain(|(operation, ..)| operation.name.is_none() == is_whole);
-        chosen.extend(risen);
-    }
-    let mut limits: Vec<_> = best(chosen, TROUBLES_MAX, |(.., rise)| rise.z)
-        .into_iter()
-        .map(|(operation, ns, _)| (operation.clone(), ns))
-        .collect();
-    if limits.is_empty() {
-        limits = slightly_slower(ask, operations).await?;
+    // A part of the baseline tells whether all of it is worth reading.
+    if limits.is_empty() && !slightly_slower(ask, operations, ask.times.before.part(3, 6)).await?.is_empty() {
+        limits = slightly_slower(ask, operations, ask.times.before).await?;
     }
     let mut troubles = Vec::new();
-    for (operation, limit_ns) in limits {
-        let limit = duration(limit_ns);
-        let condition = format!("duration > {limit}");
-        let hits = ask.steps(&operation.rows().and(&condition)).await?;
-        if rise(&hits, operations.spans(&operation), FACTOR, tests).is_some_and(|rise| !rise.recurs) {
-            troubles.push(Trouble { operation, condition, verb: format!("took over {limit}"), hits });
+    for Limit { operation, all, ns, .. } in best(limits, TROUBLES_MAX, |limit| limit.clarity) {
+        let (condition, verb) = (format!("duration > {}", duration(ns)), format!("took over {}", duration(ns)));
+        let hits = ask.steps(&all.and(&condition)).await?;
+        if rise(&hits, operations.spans(&operation), FACTOR, TESTS).is_some_and(|rise| !rise.recurs) {
+            troubles.push(Trouble { operation, all, condition, verb, hits });
         }
     }
     Ok(troubles)
 }
 
-/// The limit in ns above which the spans have risen most clearly.
-fn best_limit(ask: &Asker<'_>, powers: &BTreeMap<i32, Steps>, tests: usize) -> Option<(f64, Rise)> {
-    let all = Steps::total(ask.times, powers.values());
+type Durations<'a> = (&'a Operation, &'a BTreeMap<i32, Steps>);
+
+/// The power of two above which the spans have risen most clearly. Of `names`, those that often take so long are left out.
+fn best_limit(
+    ask: &Asker<'_>,
+    (operation, powers): Durations<'_>,
+    names: &[Durations<'_>],
+    tests: usize,
+) -> Option<Limit> {
+    let from = |powers: &BTreeMap<i32, Steps>, power: i32| {
+        Steps::total(ask.times, powers.range(power..).map(|(_, steps)| steps))
+    };
     let tried = powers.keys().skip(1).filter_map(|power| {
-        let above = Steps::total(ask.times, powers.range(power..).map(|(_, steps)| steps));
-        let rise = rise(&above, &all, FACTOR, tests).filter(|rise| !rise.recurs)?;
-        (sum(&above.now) - rise.excess <= SLOW_SHARE_MAX * sum(&all.now)).then_some((f64::from(power - 1).exp2(), rise))
+        let (mut above, mut spans, mut all) = (from(powers, *power), from(powers, 0), operation.rows());
+        let counted = names.iter().map(|(own, powers)| (own, from(powers, *power), from(powers, 0)));
+        let slow = counted.filter(|(_, above, spans)| sum(&above.before) > SLOW_SHARE_MAX * sum(&spans.before));
+        for (own, own_above, own_spans) in best(slow, LEFT_OUT_MAX, |(_, above, _)| sum(&above.before)) {
+            (above, spans) = (above.zip(&own_above, |a, b| a - b), spans.zip(&own_spans, |a, b| a - b));
+            all = all.and(&differs("name", own.name.as_ref()?));
+        }
+        let rise = rise(&above, &spans, FACTOR, tests).filter(|rise| !rise.recurs)?;
+        let is_rare = sum(&above.now) - rise.excess <= SLOW_SHARE_MAX * sum(&spans.now);
+        is_rare.then(|| Limit { operation: operation.clone(), all, ns: f64::from(power - 1).exp2(), clarity: rise.z })
     });
-    tried.max_by(|a, b| a.1.z.total_cmp(&b.1.z))
+    tried.max_by(|a, b| a.clarity.total_cmp(&b.clarity))
 }
 
-/// Operations in which a fifth of the spans is slow now, each with its limit in ns.
-async fn slightly_slower(ask: &Asker<'_>, operations: &Operations) -> Result<Vec<(Operation, f64)>> {
+/// Operations in which a fifth of the spans is slow now.
+async fn slightly_slower(ask: &Asker<'_>, operations: &Operations, before: Range) -> Result<Vec<Limit>> {
     let mut quantiles = Vec::new();
-    for (quantile, range) in [(1.0 - SLOW_SHARE_MAX, ask.times.before), (0.8, ask.times.now)] {
+    for (quantile, range) in [(1.0 - SLOW_SHARE_MAX, before), (0.8, ask.times.now)] {
         let query = format!(
             "{} | quantile_over_time(duration, {quantile}) by ({}) with (precise=true)",
             operations.rows.text(),
@@ -84,12 +107,12 @@ async fn slightly_slower(ask: &Asker<'_>, operations: &Operations) -> Result<Vec
                 .collect::<BTreeMap<_, _>>(),
         );
     }
-    let limits = quantiles[0].iter().map(|(operation, ns)| (operation.clone(), MARGIN * ns));
-    let slower = limits.filter(|(operation, limit_ns)| {
-        sum(&operations.spans(operation).now) >= COUNT_MIN
-            && quantiles[1].get(operation).is_some_and(|ns| ns > limit_ns)
+    let limits = quantiles[0].iter().filter_map(|(operation, ns)| {
+        let clarity = quantiles[1].get(operation)? / ns;
+        let is_slower = clarity > MARGIN && sum(&operations.spans(operation).now) >= COUNT_MIN;
+        is_slower.then(|| Limit { operation: operation.clone(), all: operation.rows(), ns: MARGIN * ns, clarity })
     });
-    Ok(best(slower, TROUBLES_MAX, |(operation, limit_ns)| quantiles[1][operation] / limit_ns))
+    Ok(limits.collect())
 }
 
 /// Two significant digits, as TraceQL takes them.
