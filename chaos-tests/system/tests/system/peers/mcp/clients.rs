@@ -49,7 +49,8 @@ async fn a_script_finds_the_failing_pod_of_the_demo_in_three_calls_and_12_kib() 
 
     let alert = call("alerts", json!({})).await["alerts"][0].take();
     assert!(alert["state"] == "firing" && alert["rule"]["promql"].is_string(), "{alert}");
-    let explained = call("explain", json!({"alert": alert["name"], "labels": alert["labels"]})).await;
+    // A shorter range may have fewer than the ten failed traces that a finding needs.
+    let explained = call("explain", json!({"alert": alert["name"], "labels": alert["labels"], "start": "-10m"})).await;
     let mut labels = items(&explained["findings"]).iter().flat_map(|finding| finding["labels"].as_object().unwrap());
     let pod = labels.find(|(name, _)| name.contains("pod")).map_or("", |(_, pod)| text(pod));
     assert_eq!(pod, "payment-7d9b8c6f54-x7l2m", "{explained}");
