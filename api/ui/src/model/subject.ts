@@ -3,7 +3,13 @@ import { type Labels, masked } from '../core/quote';
 import { METRICS_STAGE } from './traceql';
 
 export const EXPLAIN_PATH = 'ui/explain';
-export const KINDS = { service: 'Service', alert: 'Alert', promql: 'PromQL', logql: 'LogQL', traceql: 'TraceQL' } as const;
+export const KINDS = {
+  service: 'Service',
+  alert: 'Alert',
+  promql: 'PromQL',
+  logql: 'LogQL',
+  traceql: 'TraceQL',
+} as const;
 export type Kind = keyof typeof KINDS;
 /** One kind with its text. A link may also replace the page's tenant and range. */
 export type Subject = { [name in Kind | 'tenant' | 'from' | 'to']?: string } & { label?: string[] };

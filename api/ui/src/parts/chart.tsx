@@ -3,13 +3,13 @@ import { useMemo, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
 import { counted, dateTime, inUnit, type Unit } from '../core/format';
 import type { Frame } from '../core/frame';
+import type { Range } from '../core/range';
 import { useView } from '../core/view';
+import type { Subject } from '../model/subject';
 import { Empty, Text } from './basics';
+import { ExplainRange } from './explain-link';
 import { colorOf, dataOf, optionsOf, type Scene, type Shape } from './plot';
 import { beside, usePlot } from './use-plot';
-import type { Subject } from '../model/subject';
-import { ExplainRange } from './explain-link';
-import type { Range } from '../core/range';
 
 /** A point on the chart that is a link, such as an exemplar. */
 export interface Mark {
@@ -57,7 +57,17 @@ export function Chart(props: Props) {
   return props.frame.series.length > 0 ? <Plot {...props} /> : <Empty>No data in this range.</Empty>;
 }
 
-function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, marks = [], atMs, band, subject }: Props) {
+function Plot({
+  frame,
+  label,
+  unit = 'number',
+  shape = 'lines',
+  height = 180,
+  marks = [],
+  atMs,
+  band,
+  subject,
+}: Props) {
   const { utc } = useView();
   const [cursor, setCursor] = useState<Cursor>();
   const scene = useRef<Scene>({ frame, extraValues: [] });
@@ -78,7 +88,15 @@ function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, ma
       aria-label={`${label}: ${counted(frame.series.length, 'series', 'series')}`}
     >
       <div ref={box} />
-      {band && isDrawn && <div class="band" style={{ left: place(Math.max(band.startMs, frame.range.startMs), 'x'), right: `${100 - percent(band.endMs, 'x')}%` }} />}
+      {band && isDrawn && (
+        <div
+          class="band"
+          style={{
+            left: place(Math.max(band.startMs, frame.range.startMs), 'x'),
+            right: `${100 - percent(band.endMs, 'x')}%`,
+          }}
+        />
+      )}
       {atMs && isInRange(atMs) && <div class="moment" style={{ left: place(atMs, 'x') }} />}
       {marks
         .filter((mark) => isInRange(mark.timeMs))

@@ -5,11 +5,11 @@ import type uPlot from 'uplot';
 import { counted, dateTime, inUnit } from '../core/format';
 import { useView } from '../core/view';
 import type { Cell, Heat } from '../model/heat';
+import type { Subject } from '../model/subject';
 import { Empty } from './basics';
+import { ExplainRange } from './explain-link';
 import { AXIS, timeAxis, timeOptions } from './plot';
 import { beside, usePlot } from './use-plot';
-import type { Subject } from '../model/subject';
-import { ExplainRange } from './explain-link';
 
 interface Props {
   heat: Heat;

@@ -33,7 +33,12 @@ function onTheme(redraw: () => void): () => void {
  * Draws into the element that gets `box`. New `inputs` make a new plot, and new data only a new drawing.
  * `name` tells the plots of a page apart.
  */
-export function usePlot(name: string, optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: unknown[], data: uPlot.AlignedData) {
+export function usePlot(
+  name: string,
+  optionsOf: () => Omit<uPlot.Options, 'width'>,
+  inputs: unknown[],
+  data: uPlot.AlignedData,
+) {
   const { range } = useView();
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);

@@ -4,10 +4,10 @@ import { change, go } from '../core/address';
 import { Store, useStore } from '../core/store';
 import { reload, useView, type View } from '../core/view';
 import { Dialog } from '../parts/dialog';
+import { followExplainLink } from '../parts/explain-link';
 import { switchShortcuts, switchTheme, wantsShortcuts } from './preferences';
 import { moveRange } from './range-control';
 import { ROUTES } from './routes';
-import { followExplainLink } from '../parts/explain-link';
 
 export const showsKeys = new Store(false);
 

@@ -4,10 +4,10 @@ import { nowMs } from '../core/clock';
 import { dateTime } from '../core/format';
 import { parseTimeMs, type RangeText, rangeFault, resolve, textOf } from '../core/range';
 import { setRange, useView } from '../core/view';
+import { isSinceAlert } from '../model/subject';
 import { Icon, Notices } from '../parts/basics';
 import { Dialog } from '../parts/dialog';
 import { Field, onFields } from '../parts/forms';
-import { isSinceAlert } from '../model/subject';
 
 const LENGTHS = ['5m', '15m', '30m', '1h', '3h', '6h', '12h', '24h', '2d', '7d', '14d', '30d'];
 

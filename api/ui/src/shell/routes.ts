@@ -6,6 +6,7 @@ import { AlertsPage } from '../pages/alerts/alerts';
 import { RuleFormPage } from '../pages/alerts/rule-form';
 import { RulesPage } from '../pages/alerts/rules';
 import { SilencesPage } from '../pages/alerts/silences';
+import { ExplainPage } from '../pages/explain/explain';
 import { LogsPage } from '../pages/logs/logs';
 import { MetricsPage } from '../pages/metrics/metrics';
 import { RelatedMetricsPage } from '../pages/metrics/related';
@@ -26,7 +27,6 @@ import { TracePage } from '../pages/traces/trace';
 import { TracesPage } from '../pages/traces/traces';
 import { OpenViewPage } from '../pages/views/open';
 import { ViewsPage } from '../pages/views/views';
-import { ExplainPage } from '../pages/explain/explain';
 
 export interface Route {
   /** A `*` at the end stands for any text. */

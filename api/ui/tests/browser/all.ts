@@ -4,6 +4,7 @@ import { accessTests } from './access';
 import { alertsTests } from './alerts';
 import { badInputTests } from './bad-input';
 import { clusterTests } from './cluster';
+import { explainTests } from './explain';
 import { exploreTests } from './explore';
 import { firstMinuteTests } from './first-minute';
 import { logsTests } from './logs';
@@ -18,7 +19,6 @@ import { tierTests } from './tier';
 import { tracesTests } from './traces';
 import { upkeepTests } from './upkeep';
 import { viewsTests } from './views';
-import { explainTests } from './explain';
 
 function onShop(...tests: ((shop: Shop) => void)[]): void {
   // The tests are declared before the node runs, so they get an object that is filled later.
@@ -39,7 +39,7 @@ function demoTests(): void {
 
 const SUITES: Record<string, () => void> = {
   'first-minute': firstMinuteTests,
-  signals: () => onShop(explainTests, servicesTests, metricsTests, logsTests),
+  signals: () => onShop(servicesTests, metricsTests, logsTests, explainTests),
   demo: demoTests,
   'on-call': onCallTests,
   cluster: clusterTests,

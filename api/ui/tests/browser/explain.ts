@@ -5,10 +5,9 @@ import { it } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { address, button, card, link, looksRight, parameter, rows, sees, seesCurve, visit } from './support/browser';
 import { nsAgo, pushLines } from './support/data';
-import { until } from './support/nodes';
+import { trine, until } from './support/nodes';
 import { ALERT_EXPRESSION, type Shop } from './support/shop';
 
-const POD = 'payment-7d9b8c6f54-x7l2m';
 const MARKUP = '<img/src=x/onerror=alert(document.domain)>';
 
 /** Drags over the last part of a graph. */
@@ -16,7 +15,7 @@ async function drag(page: Page, graph: Locator): Promise<void> {
   await seesCurve(graph);
   await graph.scrollIntoViewIfNeeded();
   const { x = 0, y = 0, width = 0 } = (await graph.locator('.u-over').boundingBox()) ?? {};
-  await page.mouse.move(x + 0.8 * width, y + 40);
+  await page.mouse.move(x + 0.3 * width, y + 40);
   await page.mouse.down();
   await page.mouse.move(x + width - 1, y + 40, { steps: 3 });
   await page.mouse.up();
@@ -24,25 +23,43 @@ async function drag(page: Page, graph: Locator): Promise<void> {
 
 const answered = (page: Page) => link(page, 'Link with fixed times').waitFor();
 
-/** These tests come first in their suite, while the demo's incident is recent. */
+async function plant({ node }: Shop) {
+  const flags = '--once --tenant drill --incident leak --seed 2'.split(' ');
+  const { stdout } = await trine('demo', '--url', node.url, ...flags);
+  const [, pod = '', from = '', to = ''] = /"(.+?)".*--start (\S+) --end (\S+)/s.exec(stdout) ?? [];
+  assert.ok(pod, stdout);
+  return { pod, view: { tenant: 'drill', from, to } };
+}
+
 export function explainTests(shop: Shop): void {
-  it('explains an alert since its start, and a service by the keyboard', () =>
+  let planted: ReturnType<typeof plant> | undefined;
+  const incident = () => (planted ??= plant(shop));
+
+  it('explains an alert since its start, and fixes the times for a link', () =>
     visit(shop.base, async (page) => {
-      await page.goto('alerts?tenant=demo');
-      await link(card(page, 'Alert PaymentsFail').getByRole('listitem'), 'Explain').click();
-      await sees(page.locator('.finding'), POD);
+      await page.goto('alerts?tenant=default');
+      await link(card(page, 'Alert TargetDown').getByRole('listitem'), 'Explain').click();
       await button(page, 'Since the alert began').waitFor();
+      await link(page, 'severity=page ×').click();
+      await answered(page);
+      await looksRight(page, 'explain-alert');
+      await link(page, 'Link with fixed times').click();
+      assert.match(
+        decodeURIComponent(page.url()),
+        /alert=TargetDown&label=instance=[\d.:]+&label=job=shop&from=2.*&to=2/,
+      );
+    }));
+
+  it('leads by the keyboard from a service to its leaking pod', () =>
+    visit(shop.base, async (page) => {
+      const { pod, view } = await incident();
+      await page.goto(address('ui/service', { ...view, service: 'frontend' }));
+      await seesCurve(page);
+      await page.keyboard.press('e');
+      await sees(card(page, 'Finding 1').getByRole('heading'), pod);
       await seesCurve(card(page, 'Finding 1'));
       await card(page, 'Finding 1').getByText('Counts and their queries').click();
       await looksRight(page, 'explain');
-      await link(page, 'Link with fixed times').click();
-      const times = { from: parameter(page, 'from') ?? '', to: parameter(page, 'to') ?? '' };
-
-      await page.goto(address('ui/service', { tenant: 'demo', service: 'checkout', ...times }));
-      await link(page.getByRole('main'), 'Explain').waitFor();
-      await seesCurve(page);
-      await page.keyboard.press('e');
-      await sees(page.locator('.finding'), POD);
       await page.getByTitle('Show the spans').first().click();
       await card(page, 'Traces').getByRole('link').first().waitFor();
     }));
@@ -54,7 +71,7 @@ export function explainTests(shop: Shop): void {
         ['ui/logs', 'q', 'logql', '{service_name="payment"}', /^Volume/],
         ['ui/traces', 'q', 'traceql', '{ status = error }', /^Durations/],
       ] as const) {
-        await page.goto(address(path, { tenant: 'demo', [name]: query, from: 'now-15m' }));
+        await page.goto(address(path, { ...(await incident()).view, [name]: query }));
         await drag(page, page.getByRole('figure', { name: graph }));
         const offer = page.getByRole('link', { name: 'Explain this range' });
         await offer.waitFor();
@@ -62,7 +79,10 @@ export function explainTests(shop: Shop): void {
         const times = [parameter(page, 'from'), parameter(page, 'to')];
         await offer.click();
         await answered(page);
-        assert.deepEqual([kind, 'from', 'to'].map((one) => parameter(page, one)), [query, ...times]);
+        assert.deepEqual(
+          [kind, 'from', 'to'].map((one) => parameter(page, one)),
+          [query, ...times],
+        );
       }
     }));
 

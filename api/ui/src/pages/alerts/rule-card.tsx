@@ -5,15 +5,15 @@ import type { Alert, GroupRule } from '../../api/rules';
 import { inUnit, seconds, type Unit } from '../../core/format';
 import type { Labels } from '../../core/quote';
 import { useView } from '../../core/view';
+import { alertSubject, type Subject } from '../../model/subject';
 import { Ago, Card, Text } from '../../parts/basics';
+import { ExplainLink } from '../../parts/explain-link';
 import { More } from '../../parts/table';
 import { AlertLabels, AlertState, Annotations, MutedBy, State } from './alert-parts';
 import { useReadOnlyReason } from './notices';
 import { unitOfRule } from './rule-graph';
 import { ruleParams } from './rule-key';
 import { EditLink, Expression } from './rules';
-import { ExplainLink } from '../../parts/explain-link';
-import { alertSubject, type Subject } from '../../model/subject';
 
 const ALERTS_FIRST = 10;
 const ALERTS_MORE = 100;
@@ -47,7 +47,9 @@ export function RuleCard({
               Graph and history
             </a>
           )}
-{path === 'ui/alert' && alerts.length === 0 && <ExplainLink subject={{ alert: rule.name, tenant: group.tenant, ...range }} />}
+          {path === 'ui/alert' && alerts.length === 0 && (
+            <ExplainLink subject={{ alert: rule.name, tenant: group.tenant, ...range }} />
+          )}
           <EditLink group={group} rule={rule} />
         </div>
       }
@@ -59,7 +61,7 @@ export function RuleCard({
             <AlertItem
               key={labelsKey(alert.labels)}
               alert={alert}
- subject={{ ...alertSubject(rule.name, alert.labels), tenant: group.tenant, from: '', to: '' }}
+              subject={{ ...alertSubject(rule.name, alert.labels), tenant: group.tenant, from: '', to: '' }}
               alerting={alerting}
               unit={unitOfRule(group.signal, rule.query)}
               onSilence={maySilence ? onSilence : undefined}
@@ -95,7 +97,7 @@ function AlertItem({
         <span class="dim">
           started <Ago timeMs={Date.parse(alert.activeAt)} /> · value {inUnit(Number(alert.value), unit)}
         </span>
-<ExplainLink subject={subject} />
+        <ExplainLink subject={subject} />
         {isSilenced && (
           <a class="button" href={link('ui/silences')}>
             Show silences

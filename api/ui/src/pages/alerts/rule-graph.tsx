@@ -10,11 +10,11 @@ import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { type Condition, parseThreshold } from '../../model/condition';
 import { isLinesQuery } from '../../model/logql';
+import type { Subject } from '../../model/subject';
 import { unitOfLogql, unitOfPromql } from '../../model/units';
 import { Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 import { colorOf } from '../../parts/plot';
-import type { Subject } from '../../model/subject';
 
 const SERIES_MAX = 200;
 
@@ -33,12 +33,29 @@ export function RuleGraph({ tenant, signal, condition }: { tenant: string; signa
   const loaded = useLoad([tenant, signal, query], load, { skip: !query.trim() });
   return (
     <Result of={loaded}>
-      {(frame) => <Graph frame={frame} subject={subject} unit={unit} threshold={operator ? parseThreshold(threshold) : undefined} />}
+      {(frame) => (
+        <Graph
+          frame={frame}
+          subject={subject}
+          unit={unit}
+          threshold={operator ? parseThreshold(threshold) : undefined}
+        />
+      )}
     </Result>
   );
 }
 
-function Graph({ frame, subject, unit, threshold }: { frame: Frame; subject: Subject; unit: Unit; threshold?: number }) {
+function Graph({
+  frame,
+  subject,
+  unit,
+  threshold,
+}: {
+  frame: Frame;
+  subject: Subject;
+  unit: Unit;
+  threshold?: number;
+}) {
   const drawn = useMemo(() => {
     const series = frame.series.slice(0, SERIES_MAX).map((one, index) => ({ ...one, color: colorOf(one, index) }));
     if (threshold === undefined || series.length === 0) return { ...frame, series };

@@ -54,10 +54,20 @@ function Answer({ answer }: { answer: Explanation }) {
     <>
       <p class="dim">
         Compared {period(range.startMs, range.endMs)} with {period(answer.baseline_start_ms, answer.baseline_end_ms)}
-        {signals.length > 0 && <Text value={`: ${[signals, services].map((names) => names.join(', ')).filter(Boolean).join(' of ')}`} />}.{' '}
-        <a href={here({ ...textOf(range) })}>Link with fixed times</a>
+        {signals.length > 0 && (
+          <Text
+            value={`: ${[signals, services]
+              .map((names) => names.join(', '))
+              .filter(Boolean)
+              .join(' of ')}`}
+          />
+        )}
+        . <a href={here({ ...textOf(range) })}>Link with fixed times</a>
       </p>
-      <Notices tone="warn" texts={unfinished.map(({ probe, reason }) => `The probe “${probe}” did not finish: ${reason}`)} />
+      <Notices
+        tone="warn"
+        texts={unfinished.map(({ probe, reason }) => `The probe “${probe}” did not finish: ${reason}`)}
+      />
       {findings.map((finding, index) => (
         <FindingCard key={index} finding={finding} rank={index + 1} range={range} />
       ))}

@@ -11,6 +11,7 @@ import type { Line } from '../../model/line';
 import { isLinesQuery, queryOfInput } from '../../model/logql';
 import { unitOfLogql } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
+import { ExplainLink } from '../../parts/explain-link';
 import { Choice } from '../../parts/forms';
 import { QueryHistory } from '../../parts/history';
 import { Partners } from '../../parts/partners';
@@ -25,7 +26,6 @@ import { LiveLines } from './live';
 import { Patterns } from './patterns';
 import { Search } from './search';
 import { Volume } from './volume';
-import { ExplainLink } from '../../parts/explain-link';
 
 const LIMIT_DEFAULT = 1000;
 /** A node gives no more lines unless the limit logs.max_entries_limit_per_query is raised. */
@@ -65,12 +65,14 @@ export function LogsPage() {
         >
           <QueryHistory language="logql" answered={answer.data && query} hrefOf={(text) => here(withQuery(text))} />
           <ExplainLink subject={{ logql: query }} />
-<AlertOnQuery language="logql" query={query} />
+          <AlertOnQuery language="logql" query={query} />
         </QueryInput>
         <Notices tone="bad" texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 5,000.']} />
         {givesLines && <Search query={query} />}
         <Result of={graph} parameter="q">
-          {(frame) => <SeriesView frame={frame} subject={{ logql: query }} parameter="series" unit={unitOfLogql(query)} />}
+          {(frame) => (
+            <SeriesView frame={frame} subject={{ logql: query }} parameter="series" unit={unitOfLogql(query)} />
+          )}
         </Result>
         {givesLines && !isRefused && <Volume query={query} />}
       </Card>

@@ -46,7 +46,8 @@ export function Buckets({ heat, query }: { heat: Heat; query: string }) {
   return (
     <HeatMap
       heat={heat}
-      label="Heat map" subject={{ promql: query }}
+      label="Heat map"
+      subject={{ promql: query }}
       height={320}
       formatBound={(bound) => inUnit(bound, boundUnit)}
       formatValue={(value) => inUnit(value, valueUnit)}

@@ -10,6 +10,7 @@ import { submit, useParam, useView } from '../../core/view';
 import { bucketsQuery, filtered, isQuantile, queryOf, type Recipe, recipeOf } from '../../model/recipe';
 import { unitOfPromql } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
+import { ExplainLink } from '../../parts/explain-link';
 import { FilterLinks } from '../../parts/filters';
 import { QueryHistory } from '../../parts/history';
 import { Partners } from '../../parts/partners';
@@ -20,7 +21,6 @@ import { Breakdown, Builder, useLabels } from './builder';
 import { Catalog } from './catalog';
 import { useExemplars } from './exemplars';
 import { SeriesView } from './series';
-import { ExplainLink } from '../../parts/explain-link';
 
 const POINTS_MAX = 11_000;
 

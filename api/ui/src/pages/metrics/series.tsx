@@ -6,12 +6,12 @@ import { counted, inUnit, type Unit } from '../../core/format';
 import type { Frame, Series } from '../../core/frame';
 import { useParam } from '../../core/view';
 import { csvRows } from '../../model/csv';
+import type { Subject } from '../../model/subject';
 import { Text } from '../../parts/basics';
 import { Chart, type Mark, Swatch } from '../../parts/chart';
 import { Download } from '../../parts/download';
 import { colorOf } from '../../parts/plot';
 import { Table } from '../../parts/table';
-import type { Subject } from '../../model/subject';
 
 interface Props {
   frame: Frame;
@@ -62,7 +62,15 @@ export function SeriesView({ frame, subject, parameter, unit = 'number', filters
   );
   return (
     <>
-      <Chart frame={drawn} label="Graph" subject={subject} unit={unit} height={320} shape={stacked ? 'stacked' : 'lines'} marks={marks} />
+      <Chart
+        frame={drawn}
+        label="Graph"
+        subject={subject}
+        unit={unit}
+        height={320}
+        shape={stacked ? 'stacked' : 'lines'}
+        marks={marks}
+      />
       {all.length > SERIES_MAX && (
         <p class="dim">
           The graph has the first {counted(SERIES_MAX, 'series', 'series')}. Narrow the query to see others.

@@ -77,7 +77,14 @@ export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Pro
         <Result of={loaded}>
           {({ frame }) => (
             <>
-              <Chart frame={frame} label={title} unit={unitOfPromql(queryOf(recipe))} subject={{ promql: queryOf(recipe) }} atMs={atMs} height={130} />
+              <Chart
+                frame={frame}
+                label={title}
+                unit={unitOfPromql(queryOf(recipe))}
+                subject={{ promql: queryOf(recipe) }}
+                atMs={atMs}
+                height={130}
+              />
               <Legend frame={frame} />
               {frame.series.length >= SERIES_MAX && <p class="dim">The graph has the top {SERIES_MAX} at each time.</p>}
             </>

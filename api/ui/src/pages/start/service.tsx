@@ -15,12 +15,12 @@ import { quantileCurve, servicesOf } from '../../model/services';
 import { narrowed, p95Query, piped, spansOf } from '../../model/traceql';
 import { Card, Empty, Notice, Notices, Result, Text } from '../../parts/basics';
 import { Chart } from '../../parts/chart';
+import { ExplainLink } from '../../parts/explain-link';
 import { LatestLines } from '../logs/latest';
 import { ErrorShare } from '../traces/group-table';
 import { Errors } from './service-errors';
 import { Calls, Operations, Pods } from './service-groups';
 import { FailedTraces, SlowTraces } from './service-traces';
-import { ExplainLink } from '../../parts/explain-link';
 
 async function loadFigures(ask: Ask, spans: string) {
   const figures = await serviceFigures(ask, spans);
@@ -66,7 +66,7 @@ function ServiceView({ name }: { name: string }) {
         <h2>
           <Text value={name} max={120} />
         </h2>
-<ExplainLink subject={{ service: name }} />
+        <ExplainLink subject={{ service: name }} />
         <a class="button" href={link('ui/traces', { service: name })}>
           Traces
         </a>

@@ -12,13 +12,13 @@ import { stepMsOf } from '../../core/range';
 import { useView } from '../../core/view';
 import { SERVICE_NAME } from '../../model/links';
 import { type Service, servicesOf } from '../../model/services';
+import type { Subject } from '../../model/subject';
 import { Card, Notices, Text } from '../../parts/basics';
 import { Chart, Legend, Sparkline } from '../../parts/chart';
 import { Filter, useFilter } from '../../parts/forms';
 import { type Column, Table } from '../../parts/table';
 import { ErrorShare, NONE } from '../traces/group-table';
 import { GraphOfServices } from '../traces/service-graph';
-import type { Subject } from '../../model/subject';
 
 const CURVES_MAX = 8;
 
@@ -103,13 +103,34 @@ export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: 
       {(spans.data || spans.error) && <GraphOfServices services={spans.data && services} />}
       <div class="charts pair">
         {spans.data && (
-          <Curves title="Requests" subject={{ traceql: '{ }' }} unit="rate" grid={spans.data.rates} services={services} field="rates" />
+          <Curves
+            title="Requests"
+            subject={{ traceql: '{ }' }}
+            unit="rate"
+            grid={spans.data.rates}
+            services={services}
+            field="rates"
+          />
         )}
         {spans.data && (
-          <Curves title="Error rate" subject={{ traceql: '{ status = error }' }} unit="rate" grid={spans.data.rates} services={services} field="errorRates" />
+          <Curves
+            title="Error rate"
+            subject={{ traceql: '{ status = error }' }}
+            unit="rate"
+            grid={spans.data.rates}
+            services={services}
+            field="errorRates"
+          />
         )}
         {!hasSpans && volume.data && (
-          <Curves title="Log volume" subject={{ logql: streams }} unit="bytes" grid={volume.data} services={services} field="volumes" />
+          <Curves
+            title="Log volume"
+            subject={{ logql: streams }}
+            unit="bytes"
+            grid={volume.data}
+            services={services}
+            field="volumes"
+          />
         )}
       </div>
     </>
@@ -139,7 +160,14 @@ function Curves({ title, subject, unit, grid, services, field }: CurvesProps) {
   }, [grid, services]);
   return (
     <Card title={title} tools={services.length > CURVES_MAX && <span class="dim">first {CURVES_MAX} services</span>}>
-      <Chart frame={frame} label={title} subject={subject} unit={unit} height={150} shape={field === 'rates' ? 'lines' : 'bars'} />
+      <Chart
+        frame={frame}
+        label={title}
+        subject={subject}
+        unit={unit}
+        height={150}
+        shape={field === 'rates' ? 'lines' : 'bars'}
+      />
       <Legend frame={frame} />
     </Card>
   );

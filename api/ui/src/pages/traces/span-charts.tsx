@@ -11,11 +11,11 @@ import { stepMsOf } from '../../core/range';
 import { cellText, durationsOf } from '../../model/durations';
 import { isFailed } from '../../model/groups';
 import type { Cell } from '../../model/heat';
+import { spansSubject } from '../../model/subject';
 import { piped } from '../../model/traceql';
 import { Card, Notices, Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 import { HeatMap } from '../../parts/heatmap';
-import { spansSubject } from '../../model/subject';
 
 const HEIGHT_PX = 170;
 
@@ -52,7 +52,8 @@ export function SpanCharts({ query, cell }: { query: string; cell?: Cell }) {
           {({ heat }) => (
             <HeatMap
               heat={heat}
-              label="Durations" subject={subject}
+              label="Durations"
+              subject={subject}
               height={HEIGHT_PX}
               formatBound={seconds}
               formatValue={(value) => counted(value, 'span')}

@@ -8,16 +8,16 @@ import { stepMsOf } from '../../core/range';
 import { submit, useView } from '../../core/view';
 import { cellCondition, parseCell } from '../../model/durations';
 import { asTraceId } from '../../model/links';
+import { spansSubject } from '../../model/subject';
 import { FORM_FIELDS, isMetricsQuery, narrowed, queryOfForm, type SearchForm } from '../../model/traceql';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
+import { ExplainLink } from '../../parts/explain-link';
 import { Partners } from '../../parts/partners';
 import { QueryInput } from '../../parts/query';
 import { SeriesView } from '../metrics/series';
 import { Results } from './results';
 import { SearchFields } from './search-form';
 import { ServiceGraph } from './service-graph';
-import { ExplainLink } from '../../parts/explain-link';
-import { spansSubject } from '../../model/subject';
 
 const LIMIT_DEFAULT = 50;
 const POINTS = 120;

@@ -5,12 +5,12 @@ import { deleteView, type SavedView, sharedUrl, useSavedViews } from '../../api/
 import { pageAt } from '../../core/address';
 import { useAction } from '../../core/load';
 import { reload, useView } from '../../core/view';
+import { KINDS } from '../../model/subject';
 import { Ago, Card, Notices, Result, Text } from '../../parts/basics';
 import { Dialog } from '../../parts/dialog';
 import { Confirm, Filter, useFilter } from '../../parts/forms';
 import { Table } from '../../parts/table';
 import { Share } from './save';
-import { KINDS } from '../../model/subject';
 
 export function ViewsPage() {
   const tenants = useView().tenant.split('|');
@@ -30,7 +30,10 @@ export function ViewsPage() {
 function summaryOf({ address }: SavedView): string {
   const page = pageAt(address);
   if (!page) return 'Unknown page';
-  return [page.title, ...['q', 'g0.expr', ...Object.keys(KINDS), 'pod'].flatMap((name) => page.params.get(name) || [])].join(' · ');
+  return [
+    page.title,
+    ...['q', 'g0.expr', ...Object.keys(KINDS), 'pod'].flatMap((name) => page.params.get(name) || []),
+  ].join(' · ');
 }
 
 function TenantViews({ tenant }: { tenant: string }) {

@@ -9,33 +9,38 @@ use trine_test_kit::{Cluster, binary, until};
 
 use super::demo::{PATIENCE, data, ends, trine};
 
-const POD: &str = "payment-7d9b8c6f54-x7l2m";
+const RULES: &str = "name: memory\nrules:\n  - alert: Memory\n    expr: container_memory_working_set_bytes > 2e8\n";
 
 #[tokio::test]
-async fn each_subject_leads_to_the_failing_pod_of_the_demo() {
+async fn each_subject_leads_to_the_leaking_pod_of_the_demo() {
     let node = Cluster::one(&["cluster.shards=2"]).await;
-    ends(0, &mut trine(&node, &["demo", "--once"]));
-    let explain = |status, more: &[&str]| ends(status, trine(&node, &["explain", "--tenant", "demo"]).args(more));
-    let (text, _) = explain(0, &["--service", "checkout", "--start", "-2m", "--counts"]);
-    assert!(text.contains(POD) && text.contains("─━") && !text.contains('\u{1b}'), "{text}");
+    let (planted, _) = ends(0, &mut trine(&node, &["demo", "--once", "--incident", "leak", "--seed", "2"]));
+    let pod = planted.split('"').nth(1).unwrap();
+    let times: Vec<&str> = planted.split_whitespace().skip_while(|word| *word != "--start").take(4).collect();
+    let explain =
+        |status, more: &[&str]| ends(status, trine(&node, &["explain", "--tenant", "demo"]).args(&times).args(more));
+    let headers = [("X-Scope-OrgID", "demo"), ("Content-Type", "application/yaml")];
+    let stored = node.http.post("/prometheus/config/v1/rules/shop", &headers, RULES.as_bytes().to_vec()).await;
+    assert_eq!(stored.status, 202, "{}", stored.text());
+
+    let (text, _) = explain(0, &["--service", "frontend", "--counts"]);
+    assert!(text.contains(pod) && text.contains("─━") && !text.contains('\u{1b}'), "{text}");
     pasted_commands_print_their_counts(&text);
     for (flag, query) in [
         ("--promql", "sum(container_memory_working_set_bytes)"),
-        ("--logql", "{service_name=\"payment\"}"),
+        ("--logql", "{service_name=~\".+\"}"),
         ("--traceql", "{ status = error }"),
     ] {
-        let (text, _) = explain(0, &[flag, query, "--start", "-2m", "--plots", "0"]);
-        assert!(text.contains(POD) && !text.contains('━'), "{flag}: {text}");
+        let (text, _) = explain(0, &[flag, query, "--plots", "0"]);
+        assert!(text.contains(pod) && !text.contains('━'), "{flag}: {text}");
     }
-    let labels = until("the alert fires", PATIENCE, || async {
-        let alerts = data(&node, "demo", "/api/v1/alerts", &[]).await;
-        let labels = alerts["alerts"][0]["labels"].as_object().into_iter().flatten();
-        let pairs: Vec<_> = labels.map(|(name, value)| format!("--label={name}={}", value.as_str().unwrap())).collect();
-        if pairs.is_empty() { Err(alerts.to_string()) } else { Ok(pairs) }
+    until("the rule runs", PATIENCE, || async {
+        let rules = data(&node, "demo", "/api/v1/rules", &[]).await;
+        if rules["groups"][0]["rules"][0]["name"] == "Memory" { Ok(()) } else { Err(rules.to_string()) }
     })
     .await;
-    let (json, _) = ends(0, trine(&node, &["explain", "--tenant=demo", "--alert=PaymentsFail", "--json"]).args(labels));
-    assert!(serde_json::from_str::<Json>(&json).unwrap()["findings"].to_string().contains(POD), "{json}");
+    let (json, _) = explain(0, &["--alert", "Memory", "--label", &format!("pod={pod}"), "--json"]);
+    assert!(serde_json::from_str::<Json>(&json).unwrap()["findings"].to_string().contains(pod), "{json}");
 
     let (_, advice) = explain(1, &["--service", "paymnet"]);
     assert!(
