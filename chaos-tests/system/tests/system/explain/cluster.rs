@@ -17,17 +17,17 @@ const SUBJECTS: [&Pairs<'static>; 6] = [
     &[("traceql", "{ status = error }")],
 ];
 
-async fn filled(settings: &[&str]) -> (Cluster, Outage) {
-    let cluster = Cluster::three(settings).await;
-    cluster.settle().await;
+async fn fill(cluster: &Cluster) -> Outage {
     let outage = Outage::plain();
     outage.push(Tenant { http: &cluster.http, name: "default" }).await;
-    (cluster, outage)
+    outage
 }
 
 #[tokio::test]
 async fn each_subject_leads_to_the_host_on_every_node() {
-    let (cluster, outage) = filled(&[]).await;
+    let cluster = Cluster::three(&[]).await;
+    cluster.settle().await;
+    let outage = fill(&cluster).await;
     let first = Tenant { http: &cluster.http, name: "default" };
     let rule = json!({"alert": "LongQueue", "expr": "sum by (job) (queue_length) > 500"});
     first.post("/prometheus/config/v1/rules/mail", json!({"name": "mail", "interval": "1s", "rules": [rule]})).await;
@@ -67,7 +67,7 @@ async fn the_baseline_decides_what_is_new(tenant: Tenant<'_>, outage: &Outage) {
         [outage.start_s - 6 * LENGTH_S, outage.start_s].map(|s| s * 1000)
     );
     // The second half of the outage differs from a time long before it, and not from its first half.
-    for (from_s, to_s, differs) in [(-1200, -600, true), (0, LENGTH_S / 2, false)] {
+    for (from_s, to_s, differs) in [(-6 * LENGTH_S, -3 * LENGTH_S, true), (0, LENGTH_S / 2, false)] {
         let times_s = [LENGTH_S / 2, LENGTH_S, from_s, to_s].map(|offset_s| outage.start_s + offset_s);
         let [start, end, from, to] = times_s.map(|time_s| time_s.to_string());
         let answer = tenant
@@ -84,7 +84,14 @@ async fn the_baseline_decides_what_is_new(tenant: Tenant<'_>, outage: &Outage) {
 
 #[tokio::test]
 async fn a_missing_shard_is_named_and_fails_a_strict_request() {
-    let (mut cluster, outage) = filled(&["cluster.replication_factor=1"]).await;
+    let mut cluster = Cluster::three(&["cluster.replication_factor=1"]).await;
+    until("the other nodes have a shard each", PATIENCE, || async {
+        let reply = cluster.http.try_get("/api/search", &[("q", "{}")]).await?.success()?;
+        let shards = reply.headers["x-trine-shards"].to_str().unwrap();
+        (shards.contains("node-2") && shards.contains("node-3")).then_some(()).ok_or(shards.to_owned())
+    })
+    .await;
+    let outage = fill(&cluster).await;
     let question = outage.during(&[SERVICE]);
     assert_eq!(cluster.http.get(PATH, &question).await.headers["x-trine-completeness"], "4/4");
     cluster.kill(2);

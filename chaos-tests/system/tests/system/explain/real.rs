@@ -15,6 +15,9 @@ const DAY_S: i64 = 86_400;
 /// The longest baseline, and a range of a sixth of it.
 const LENGTH_S_MAX: i64 = DAY_S / 6 * 7;
 
+/// The shortest range that Explain takes.
+const RANGE_S_MIN: i64 = 10;
+
 /// Returns the first lines with their seconds since the start. Only the time of day is read, so gaps lose their whole days.
 fn timed_lines(text: &str) -> Option<Vec<(i64, &str)>> {
     let clock =
@@ -51,9 +54,10 @@ async fn findings_in_real_logs_are_reproducible() {
         let tenant = Tenant { http: &node.http, name: &name };
         tenant.post("/loki/api/v1/push", json!({"streams": [stream]})).await;
         let length_s = lines.last().unwrap().0 + 1;
-        let [start, end] = [length_s - length_s / 7, length_s].map(|at_s| (first_s + at_s).to_string());
+        let range_s = (length_s / 7).max(RANGE_S_MIN);
+        let [start, end] = [length_s - range_s, length_s].map(|at_s| (first_s + at_s).to_string());
         let answer = tenant.explain_unchecked(&[("service", &name), ("start", &start), ("end", &end)]).await;
-        println!("{name}, the last seventh of {} lines in {length_s} s: {}", lines.len(), summary(&answer));
+        println!("{name}, the last {range_s} s of {} lines in {length_s} s: {}", lines.len(), summary(&answer));
         assert_eq!(answer.signals, [Signal::Logs]);
         wrong.extend(tenant.wrong_queries(&answer).await);
     }
@@ -62,7 +66,8 @@ async fn findings_in_real_logs_are_reproducible() {
 
 #[tokio::test]
 async fn findings_in_a_scraped_node_exporter_are_reproducible() {
-    let range_s = if is_long() { 60 } else { 5 };
+    // The short form has data in half of its baseline, like a new target.
+    let (range_s, scraped_s) = if is_long() { (60, 420) } else { (10, 40) };
     let dir = tempfile::tempdir().unwrap();
     let address = own_address();
     let mut command = Command::new(installed("prometheus-node-exporter", "prometheus-node-exporter"));
@@ -79,16 +84,12 @@ async fn findings_in_a_scraped_node_exporter_are_reproducible() {
     std::fs::write(&file, json!({"scrape_configs": [job]}).to_string()).unwrap();
     let node = Cluster::one(&[&format!("prometheus.config_file={file:?}")]).await;
 
-    let last_scrape = format!("floor(timestamp(up)) and sum_over_time(up[1h]) > {}", 7 * range_s + 1);
-    let end_s: u64 =
-        until("a baseline and a range are scraped", Duration::from_secs(7 * range_s) + PATIENCE, || async {
-            let answer = node.http.try_json("/api/v1/query", &[("query", &last_scrape)]).await?;
-            answer["data"]["result"][0]["value"][1]
-                .as_str()
-                .and_then(|text| text.parse().ok())
-                .ok_or(answer.to_string())
-        })
-        .await;
+    let last_scrape = format!("floor(timestamp(up)) and sum_over_time(up[1h]) > {}", scraped_s + 1);
+    let end_s: u64 = until("a baseline and a range are scraped", Duration::from_secs(scraped_s) + PATIENCE, || async {
+        let answer = node.http.try_json("/api/v1/query", &[("query", &last_scrape)]).await?;
+        answer["data"]["result"][0]["value"][1].as_str().and_then(|text| text.parse().ok()).ok_or(answer.to_string())
+    })
+    .await;
     let [start, end] = [end_s - 1 - range_s, end_s - 1].map(|time_s| time_s.to_string());
     let tenant = Tenant { http: &node.http, name: "default" };
     let answer = tenant.explain(&[("service", "node"), ("start", &start), ("end", &end)]).await;

@@ -24,7 +24,7 @@ async fn a_wrong_parameter_is_named() {
         ("logql={a=", 400, "parse"),
         ("traceql={ .a = }", 400, "TraceQL"),
         ("alert=Unknown&label=pod", 400, "label"),
-        ("alert=Unknown", 404, "Unknown"),
+        ("alert=Unknown", 400, "Unknown"),
     ] {
         let reply =
             node.http.get(PATH, &Vec::from_iter(parameters.split('&').filter_map(|pair| pair.split_once('=')))).await;

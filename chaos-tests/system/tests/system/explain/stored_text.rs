@@ -13,7 +13,7 @@ const ODD: [(&str, &str); 7] = [
     ("a\\b", "C:\\new\\"),
     ("9-größe.€", "<_> <name><_>"),
     ("a} || {true", "{{ .host }} ${1}"),
-    ("status", ".*|(mx-b"),
+    ("kind", ".*|(mx-b"),
     ("__logql__x", "two\nlines\t\u{1b}[0m\u{200b}é"),
 ];
 
