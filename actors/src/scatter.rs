@@ -51,6 +51,8 @@ pub(crate) struct ClusterScatter {
     pub(crate) segments: SegmentCache,
     covers: Arc<Covers>,
     session: Option<Arc<Session>>,
+    /// Shards that the request has given up already.
+    left_out: Vec<u32>,
 }
 
 impl ClusterScatter {
@@ -58,7 +60,7 @@ impl ClusterScatter {
         let threads = context.config.pool_threads;
         let pool = QueryPool::new(threads * 2, threads * QUERIES_WAITING, threads);
         let segments = SegmentCache::new(context.budget.shares.segments);
-        Self { context, pool, segments, covers: Arc::default(), session: None }
+        Self { context, pool, segments, covers: Arc::default(), session: None, left_out: Vec::new() }
     }
 
     /// The same for queries that share their read points. They see every write that was acknowledged before this call.
@@ -74,6 +76,10 @@ impl Scatter for ClusterScatter {
 
     fn scatter_trace(&self, ctx: &QueryContext, id: &[u8; 16], fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         self.scatter_to(Some(slot_of_trace(&ctx.tenant, id)), ctx, fragment)
+    }
+
+    fn without(&self, shards: &[u32]) -> Option<Arc<dyn Scatter>> {
+        Some(Arc::new(Self { left_out: shards.to_vec(), ..self.clone() }))
     }
 
     /// The setting needs feature level 3, so no node ignores the sets.
@@ -95,6 +101,8 @@ impl ClusterScatter {
     ) -> BoxStream<'static, Result<Item>> {
         let cover = self.session.as_ref().map_or_else(|| self.covers.get(&self.context), |s| s.cover.clone());
         let mut shards = cover.shards.clone();
+        // A strict query, such as that of a filter, must notice them.
+        shards.retain(|shard| ctx.strict || !self.left_out.contains(shard));
         if let Some(owner) = slot.map(|slot| cover.meta.shard_of(slot)) {
             // Before the cluster exists, there is none.
             shards.retain(|shard| *shard == owner);

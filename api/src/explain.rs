@@ -1,6 +1,8 @@
 //! `/trine/v1/explain`: reads the subject and the times, and runs Explain within the tenant's limits.
 mod alert;
 
+use std::time::{Duration, Instant};
+
 use axum::Router;
 use futures::future::BoxFuture;
 use trine_protocol::explain::{Explanation, PATH, Signal};
@@ -16,6 +18,7 @@ use crate::request::{inner_queries, query_limits, reply};
 use crate::state::Api;
 
 const TIMEOUT_MS: i64 = 10_000;
+const SHARDS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time range of a request without `start`.
 const RANGE_MS: i64 = 600_000;
 const SUBJECTS: [&str; 5] = ["service", "alert", "promql", "logql", "traceql"];
@@ -58,7 +61,13 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
     };
     let (scatter, ctx, limits) = (call.scatter(), &call.context(Some(TIMEOUT_MS)), inner_queries::limits(call.into())?);
     let guard = &Limits { call, ctx, oldest_line_ns: limits.oldest_line_ns };
-    let request = Request { subject, times: times(call, usual)?, limits, guard };
+    let request = Request {
+        subject,
+        times: times(call, usual)?,
+        shards_deadline: Instant::now() + SHARDS_TIMEOUT,
+        limits,
+        guard,
+    };
     let listed = call.api.running().enter(&call.tenant, "explain", &format!("{kind}={text}"));
     let (mut explanation, completeness) = listed.run(explain::explain(&scatter, ctx, &request)).await?;
     explanation.findings.iter_mut().filter(|_| !has_plots).for_each(|finding| finding.plot = None);

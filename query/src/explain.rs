@@ -28,6 +28,7 @@ mod times;
 mod words;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures::future::try_join3;
 
@@ -50,6 +51,8 @@ const PLOTS_MAX: usize = 6;
 pub struct Request<'a> {
     pub subject: Subject,
     pub times: Times,
+    /// Shards that have not answered by then are left out, so that time remains for the others.
+    pub shards_deadline: Instant,
     pub limits: InnerLimits,
     pub guard: &'a dyn Guard,
 }
@@ -61,6 +64,7 @@ pub async fn explain(
     request: &Request<'_>,
 ) -> Result<(Explanation, Completeness)> {
     let ask = &Asker::new(scatter, ctx, request);
+    ask.find_missing_shards(request.shards_deadline).await;
     let scope = &Box::pin(Scope::of(ask, &request.subject)).await?;
     let mut metrics = neighbours::Neighbours::default();
     try_join3(

@@ -65,6 +65,11 @@ pub trait Scatter: Send + Sync + 'static {
         false
     }
 
+    /// A scatter that does not ask some shards. A request of many queries then waits only once for a missing shard.
+    fn without(&self, _shards: &[u32]) -> Option<Arc<dyn Scatter>> {
+        None
+    }
+
     /// Fails if the cluster or the request allows no filters across signals.
     fn check_filters(&self, _first: &Filter) -> Result<()> {
         Ok(())

@@ -43,6 +43,14 @@ impl Scatter for InnerQueries {
         self.behind.splits_series(matchers)
     }
 
+    fn without(&self, shards: &[u32]) -> Option<Arc<dyn Scatter>> {
+        Some(Arc::new(Self {
+            behind: self.behind.without(shards)?,
+            api: self.api.clone(),
+            headers: self.headers.clone(),
+        }))
+    }
+
     fn check_filters(&self, first: &Filter) -> Result<()> {
         self.behind.check_filters(first)
     }

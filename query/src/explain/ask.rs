@@ -1,6 +1,7 @@
 //! Runs the queries of the probes, and collects their results.
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use futures::future::BoxFuture;
 use trine_store::index::Matcher;
@@ -92,6 +93,28 @@ impl<'a> Asker<'a> {
 
     pub(super) fn charge(&self, bytes: usize) -> Result<Charge> {
         Ok(self.ctx.memory.charge(bytes as u64)?)
+    }
+
+    /// Asks all shards a small question. If it fails, the probes meet the error themselves.
+    pub(super) async fn find_missing_shards(&self, deadline: Instant) {
+        let (ctx, (_, end_ns)) =
+            (QueryContext { deadline: deadline.min(self.ctx.deadline), ..self.ctx.clone() }, self.times.now.ns());
+        if let Ok(answer) = logql::labels(self.scatter, &ctx, None, end_ns - 1, end_ns).await {
+            self.heard(&answer.completeness);
+        }
+    }
+
+    /// The shards that have not been missing so far.
+    fn scatter(&self) -> Arc<dyn Scatter> {
+        let missing: Vec<u32> = self
+            .notes()
+            .completeness
+            .shards
+            .iter()
+            .filter(|s| s.error.is_some() && s.replica == 0)
+            .map(|s| s.shard)
+            .collect();
+        self.scatter.without(&missing).unwrap_or_else(|| self.scatter.clone())
     }
 
     fn heard(&self, completeness: &Completeness) {
@@ -206,7 +229,7 @@ impl<'a> Asker<'a> {
             exemplars: Some(1),
             series_max: 0,
         };
-        traceql::metrics(self.scatter, self.ctx, &request).await.inspect(|answer| self.heard(&answer.completeness))
+        traceql::metrics(&self.scatter(), self.ctx, &request).await.inspect(|answer| self.heard(&answer.completeness))
     }
 
     /// The newest lines of a range.
@@ -233,7 +256,7 @@ impl<'a> Asker<'a> {
             direction: Direction::Backward,
         };
         let series = SeriesLimit { max: SERIES_MAX, truncates: false };
-        logql::query_range_within(self.scatter, self.ctx, &query, series)
+        logql::query_range_within(&self.scatter(), self.ctx, &query, series)
             .await
             .inspect(|answer| self.heard(&answer.completeness))
     }
@@ -270,7 +293,7 @@ impl<'a> Asker<'a> {
             lookback_ms,
             limit: 0,
         };
-        let answer = promql::range_within(self.scatter, self.ctx, &query, samples_max).await?;
+        let answer = promql::range_within(&self.scatter(), self.ctx, &query, samples_max).await?;
         self.heard(&answer.completeness);
         if (1..answer.stats.series).contains(&series_max) { Err(too_many_series(series_max)) } else { Ok(answer) }
     }
@@ -278,7 +301,7 @@ impl<'a> Asker<'a> {
     /// Counts series by the values of some labels, or of all.
     pub(super) async fn census(&self, matchers: &[Matcher], range: Range, names: &[String]) -> Result<TenantCensus> {
         let times_ms = (range.start_ms - self.limits.lookback_ms, range.end_ms);
-        promql::census(self.scatter, self.ctx, matchers, times_ms, names)
+        promql::census(&self.scatter(), self.ctx, matchers, times_ms, names)
             .await
             .inspect(|census| self.heard(&census.completeness))
     }
@@ -290,7 +313,7 @@ impl<'a> Asker<'a> {
 
     /// The names of the labels of streams or series, or with `name` the values of one.
     pub(super) async fn labels(&self, signal: Signal, name: Option<&str>, range: Range) -> Result<Vec<String>> {
-        let Self { scatter, ctx, limits, .. } = self;
+        let (scatter, ctx, limits) = (&self.scatter(), self.ctx, self.limits);
         let (found, completeness) = if signal == Signal::Logs {
             let (start_ns, end_ns) = (range.ns().0.max(limits.oldest_line_ns), range.ns().1.max(limits.oldest_line_ns));
             let answer = match name {

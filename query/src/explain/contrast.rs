@@ -58,8 +58,8 @@ struct Group {
     terms: Vec<Term>,
     /// Estimated difference of the shares.
     difference: f64,
-    /// Whether the other rows lack even the names, as with the fields of an error.
-    is_exclusive: bool,
+    /// Whether the values come with any such trouble, as the fields of an error do.
+    is_symptom: bool,
 }
 
 /// The numbers that all groups of a comparison share.
@@ -104,7 +104,7 @@ impl Comparison<'_> {
         let totals = Totals { selected, reference, is_over_time, tests: others.tests() };
         let mut found = Vec::new();
         for group in self.groups(&risen, (&profile, &others), &totals) {
-            found.extend(self.confirm(ask, &group, &totals).await?);
+            found.extend(self.confirm(ask, group, &totals).await?);
         }
         Ok(demote_parts(best(found, GROUPS_MAX, |candidate| candidate.finding.score)))
     }
@@ -146,7 +146,7 @@ impl Comparison<'_> {
             let group = Group {
                 terms: Vec::new(),
                 difference: shares.0.value() - shares.1.value(),
-                is_exclusive: shares.1.value() < 0.02,
+                is_symptom: shares.1.value() < 0.02,
             };
             groups
                 .entry((counts(term), tied.contains(&counts(term)).then(|| (preference(&term.label.name), *term))))
@@ -158,8 +158,8 @@ impl Comparison<'_> {
             .into_values()
             .filter(|group| group.difference >= DIFFERENCE_MIN && self.weight(group) > 0.0)
             .collect();
-        for Group { terms, is_exclusive, .. } in &mut groups {
-            *is_exclusive &= terms.iter().all(|term| term.label.name == line::WORD || !others.varies(term));
+        for Group { terms, is_symptom, .. } in &mut groups {
+            *is_symptom &= terms.iter().all(|term| term.label.name == line::WORD || !others.varies(term));
             terms.sort_by_cached_key(|term| (preference(&term.label.name), !term.is_of_source));
             let mut values = BTreeSet::new();
             terms.retain(|term| values.len() < TERMS_MAX && values.insert(term.label.value.clone()));
@@ -175,12 +175,12 @@ impl Comparison<'_> {
             Role::Several if has(&["service.name"]) || has(SERVICE_LABELS) || !is_of_source => 0.0,
             Role::Caller if has(&["name", "rootName", "rootServiceName", "kind"]) => 0.4,
             _ if is_of_source => 1.0,
-            _ if group.is_exclusive || group.terms.iter().all(|term| has_word(&term.label.name, &["method"])) => WEAK,
+            _ if group.is_symptom || group.terms.iter().all(|term| has_word(&term.label.name, &["method"])) => WEAK,
             _ => 0.9,
         }
     }
 
-    async fn confirm(&self, ask: &Asker<'_>, group: &Group, totals: &Totals) -> Result<Option<Candidate>> {
+    async fn confirm(&self, ask: &Asker<'_>, mut group: Group, totals: &Totals) -> Result<Option<Candidate>> {
         let (signal, times) = (self.all.signal, ask.times);
         let rows = self.selected.with(&group.terms[0]);
         let selected = ask.count("of these, with the value", &rows, times.now).await?;
@@ -200,6 +200,11 @@ impl Comparison<'_> {
         if risen.is_none() && (self.needs_rise() || totals.is_over_time) {
             return Ok(None);
         }
+        // A value that such lines have always had is a part of their message.
+        if signal == Signal::Logs && sum(&self.hits.before) >= COUNT_MIN {
+            group.is_symptom = sum(&steps.before) >= 0.9 * sum(&self.hits.before);
+        }
+        let weight = self.weight(&group);
         let recurs = matches!(risen, Some(Rise { recurs: true, .. }));
         let labels: Vec<_> = group.terms.iter().map(|term| term.label.clone()).collect();
         let text = format!(
@@ -220,7 +225,7 @@ impl Comparison<'_> {
             signal,
             probe,
             text,
-            score: score(probe, lead) * self.weight(group),
+            score: score(probe, lead) * weight,
             labels,
             show: rows::query(rows.text(), times.now),
             counts: vec![totals.selected.clone(), selected, totals.reference.clone(), reference],
@@ -228,7 +233,7 @@ impl Comparison<'_> {
         };
         Ok(Some(Candidate {
             key,
-            leads: self.weight(group) > WEAK,
+            leads: weight > WEAK,
             needs_support: recurs && !is_local && self.needs_rise(),
             ..Candidate::new(finding)
         }))

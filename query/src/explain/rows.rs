@@ -152,7 +152,7 @@ impl Term {
 
 /// Whether a name may have a meaning in a query. Under `__logql__`, a stored value would run as a filter across signals.
 pub(super) fn is_reserved(name: &str) -> bool {
-    name.starts_with("__")
+    name.starts_with("__") && name.ends_with("__")
 }
 
 pub(super) fn text_of(value: &Value) -> String {
