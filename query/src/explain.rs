@@ -34,6 +34,7 @@ use futures::future::try_join3;
 
 use self::ask::Asker;
 pub use self::ask::Guard;
+pub use self::lines::http_status;
 pub use self::names::SERVICE_LABELS;
 use self::report::{Explanation, Probe};
 use self::scope::Scope;

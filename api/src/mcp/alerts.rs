@@ -18,6 +18,9 @@ pub(super) async fn active(arguments: &Arguments<'_>) -> Result<Answer, ApiError
         rules.filter(|(_, rule)| rule.alerting.is_some() && name.is_none_or(|name| name == rule.name)).collect();
     let mut answer = Answer::new(&states.warnings);
     answer.set("rules", rules.len());
+    if rules.is_empty() {
+        answer.set("advice", "no alerting rule was found, so nothing can fire; check the tenant and the name");
+    }
     // A rule that fails cannot fire, so an empty list may not mean that all is well.
     let failing = rules.iter().filter(|(_, rule)| rule.health == Health::Err).map(|(_, rule)| rule.name.clone());
     answer.texts("failing_rules", &failing.collect::<Vec<_>>());

@@ -3,6 +3,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use serde_json::{Value, json};
+use trine_query::explain::http_status;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::{self, LogEntry, LogStream, LogValue};
 
@@ -57,7 +58,7 @@ pub(super) async fn logql(arguments: &Arguments<'_>) -> Result<Answer, ApiError>
     })
 }
 
-/// Lines with one pattern.
+/// Lines with one pattern and outcome.
 struct Group<'a> {
     newest: (&'a LogStream, &'a LogEntry),
     oldest_ns: i64,
@@ -73,8 +74,11 @@ fn groups(streams: &[LogStream], folds: bool) -> Vec<Group<'_>> {
     for (number, stream) in streams.iter().enumerate() {
         for entry in &stream.entries {
             let next = groups.len();
-            let index =
-                if folds { *by_pattern.entry(logql::templates::shape(&entry.line)).or_insert(next) } else { next };
+            let index = if folds {
+                *by_pattern.entry((logql::templates::shape(&entry.line), outcome(entry))).or_insert(next)
+            } else {
+                next
+            };
             let newest = (stream, entry);
             if index == next {
                 groups.push(Group {
@@ -96,6 +100,12 @@ fn groups(streams: &[LogStream], folds: bool) -> Vec<Group<'_>> {
     }
     groups.sort_by_key(|group| Reverse(group.newest.1.time_ns));
     groups
+}
+
+/// The level of a line, and the first digit of its HTTP status. A pattern leaves numbers open, so it would hide failures.
+fn outcome(entry: &LogEntry) -> (Option<&str>, Option<char>) {
+    let level = entry.structured_metadata.iter().find(|(name, _)| name == "detected_level");
+    (level.map(|(_, level)| level.as_str()), http_status(&entry.line).map(|(_, class)| class))
 }
 
 impl Group<'_> {
@@ -136,4 +146,21 @@ pub(super) async fn patterns(arguments: &Arguments<'_>) -> Result<Answer, ApiErr
         })
     });
     Ok(answer.list("patterns", found.series.len(), items, "these are the most frequent, so select fewer streams"))
+}
+
+#[cfg(test)]
+mod tests {
+    use trine_store::model::Labels;
+
+    use super::*;
+
+    #[test]
+    fn failed_requests_are_not_folded_into_good_ones() {
+        let entry = |status| LogEntry { line: format!(r#""GET / HTTP/1.1" {status} 512"#), ..LogEntry::default() };
+        let streams = [LogStream {
+            labels: Labels::from_pairs([("a", "b")]).unwrap(),
+            entries: [200, 503, 204].map(entry).into(),
+        }];
+        assert_eq!(Vec::from_iter(groups(&streams, true).iter().map(|group| group.count)), [2, 1]);
+    }
 }

@@ -4,8 +4,8 @@
 pub(super) const CYCLE_MS: i64 = 420_000;
 /// Age of the pod at which its memory begins to grow.
 const LEAK_FROM_MS: i64 = 180_000;
-/// Age of the pod at which its requests begin to fail.
-const FAILING_FROM_MS: i64 = 270_000;
+/// Age of the pod at which its requests begin to fail. Explain needs ten failures by the start of the demo.
+const FAILING_FROM_MS: i64 = 230_000;
 /// Age of the pod when the demo starts: in the middle of the failures.
 const AGE_AT_START_MS: i64 = 345_000;
 

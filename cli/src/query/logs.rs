@@ -76,7 +76,7 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
     let reply = flags.node.ask("/loki/api/v1/query_range", &form, flags.strict).await?;
     reply.tell()?;
     if reply.is_empty() {
-        out::note(nothing::in_range(&flags.node, "lines", |tenant| tenant.lines).await)?;
+        out::note(nothing::in_range(&flags.node, &flags.query, "lines", |tenant| tenant.lines).await)?;
     }
     if !is_log || matches!(format, Some(QueryFormat::Json | QueryFormat::Plot)) {
         return reply.show(&flags.output, true);

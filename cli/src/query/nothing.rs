@@ -38,20 +38,31 @@ pub(super) async fn reason(flags: &PromqlFlags) -> String {
         }
     }
     let ledger = get("/admin/v1/ledger", &[]).await.unwrap_or_default();
-    text(tenant, &there, &missing, &tenants_with_metrics(&ledger))
+    text(tenant, &there, &missing, &tenants_with_metrics(&ledger)) + of_filter(&flags.expression)
 }
 
 /// Says where to look if a search finds no `facts`, such as "lines". `count` gives a tenant's number of them.
-pub(super) async fn in_range(node: &Connection, facts: &str, count: fn(&Tenant) -> u64) -> String {
+pub(super) async fn in_range(node: &Connection, query: &str, facts: &str, count: fn(&Tenant) -> u64) -> String {
     let overview: Overview = match Client::new(&node.address.url, &node.address.sign_in, PATIENCE) {
         Ok(client) => client.get("/trine/v1/overview", &[]).await.unwrap_or_default(),
         Err(_) => Overview::default(),
     };
     let tenants = overview.tenants.iter().filter(|tenant| count(tenant) > 0).take(TENANTS_MAX);
-    let text = format!("no {facts} match; check --tenant, and --start, which is one hour ago by default");
+    let text =
+        format!("no {facts} match; check --tenant, and --start, which is one hour ago by default{}", of_filter(query));
     match tenants.map(|tenant| tenant.name.as_str()).collect::<Vec<_>>().join(", ") {
         names if names.is_empty() => text,
         names => format!("{text}; tenants with {facts}: {names}"),
+    }
+}
+
+/// Advice for a query with a filter across signals.
+fn of_filter(query: &str) -> &'static str {
+    match ["__promql__", "__logql__", "__traceql__"].iter().any(|name| query.contains(name)) {
+        true => {
+            "; a filter needs its key on both sides, so run its query alone, and parse lines with | json or | logfmt"
+        }
+        false => "",
     }
 }
 

@@ -117,7 +117,7 @@ async fn show_series(flags: &TraceqlFlags, found: &Json, end_ms: i64) -> Result<
         out::note(format_args!("warning: {message}"))?;
     }
     if found["series"][0].is_null() {
-        out::note(nothing::in_range(&flags.node, "spans", |tenant| tenant.spans).await)?;
+        out::note(nothing::in_range(&flags.node, &flags.query, "spans", |tenant| tenant.spans).await)?;
     }
     show(found, |json| span_metrics::answer(json, flags.instant.then_some(end_ms)), &flags.output, !flags.instant)
 }
@@ -131,7 +131,7 @@ async fn show_traces(client: &Client, flags: &TraceqlFlags, found: &Json) -> Res
         return out::print(rows(traces).iter().map(|row| csv::row(row, flags.output.raw)).collect::<String>());
     }
     let Some(first) = traces.first() else {
-        return out::note(nothing::in_range(&flags.node, "traces", |tenant| tenant.spans).await);
+        return out::note(nothing::in_range(&flags.node, &flags.query, "traces", |tenant| tenant.spans).await);
     };
     out::print(listed(&rows(traces)))?;
     if !flags.waterfall {

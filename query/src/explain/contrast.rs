@@ -208,13 +208,17 @@ impl Comparison<'_> {
         let recurs = matches!(risen, Some(Rise { recurs: true, .. }));
         let labels: Vec<_> = group.terms.iter().map(|term| term.label.clone()).collect();
         let text = format!(
-            "{} of the {} {} have {}, and {} {}{}",
+            "{} of the {} {} have {}, against {} {}{}",
             words::percent(own),
             own.whole,
             self.words,
             words::synonyms(&labels),
             words::percent(others),
-            if totals.is_over_time { "in the baseline" } else { "of the others" },
+            if totals.is_over_time {
+                "in the baseline".to_owned()
+            } else {
+                format!("of the other {}", self.all.unit())
+            },
             if recurs { words::RECURS } else { "" },
         );
         let probe = if signal == Signal::Spans { Probe::Attributes } else { Probe::Fields };

@@ -196,9 +196,15 @@ async fn server_errors(ask: &Asker<'_>, streams: &Streams) -> Result<Option<Stri
         if let Some(name) = entry.structured_metadata.iter().map(|(name, _)| name).find(is_status) {
             return Some(format!(r#"| {name}=~"5..""#));
         }
-        let found = BEFORE_STATUS.as_ref()?.captures(&entry.line)?;
-        Some(format!("|= {}", quote(&format!("{}5", found.get(1).or(found.get(2))?.as_str()))))
+        Some(format!("|= {}", quote(&format!("{}5", http_status(&entry.line)?.0))))
     }))
+}
+
+/// Finds the HTTP status of a line. Returns the text just before it, and its first digit.
+pub fn http_status(line: &str) -> Option<(&str, char)> {
+    let found = BEFORE_STATUS.as_ref()?.captures(line)?;
+    let before = found.get(1).or(found.get(2))?;
+    Some((before.as_str(), line[before.end()..].chars().next()?))
 }
 
 impl Suspects<'_> {

@@ -94,7 +94,7 @@ pub(super) struct Term {
 impl Term {
     /// Reads a label of `compare()`.
     pub(super) fn of_span(name: &str, value: &Value) -> Option<Self> {
-        let literal = match value {
+        let constant = match value {
             Value::Str(text) if name == "kind" => {
                 Static::Kind(Kind::ALL.into_iter().find(|kind| kind.as_str() == text)?)
             }
@@ -111,7 +111,12 @@ impl Term {
             None if matches!(name, "status" | "span:childCount") => return None,
             None => (name.to_owned(), name),
         };
-        Self::new(label(bare, &text_of(value)), name.starts_with("resource."), format!("{field} = {literal}"), "")
+        Self::new(
+            label(bare, &text_of(value)),
+            name.starts_with("resource."),
+            format!("{field} = {}", literal(constant)),
+            "",
+        )
     }
 
     /// A label of a line, which `parser` may have to extract.
@@ -165,13 +170,21 @@ pub(super) fn text_of(value: &Value) -> String {
     }
 }
 
+/// Control characters are escaped, so that the query can be copied from a terminal.
+fn literal(constant: Static) -> String {
+    match constant {
+        Static::Str(text) if text.contains(char::is_control) => quote(&text),
+        plain => plain.to_string(),
+    }
+}
+
 /// A condition of TraceQL.
 pub(super) fn equals(field: &str, value: &str) -> String {
-    format!("{field} = {}", Static::Str(value.to_owned()))
+    format!("{field} = {}", literal(Static::Str(value.to_owned())))
 }
 
 pub(super) fn differs(field: &str, value: &str) -> String {
-    format!("{field} != {}", Static::Str(value.to_owned()))
+    format!("{field} != {}", literal(Static::Str(value.to_owned())))
 }
 
 pub(super) fn alternatives(values: &[String]) -> String {

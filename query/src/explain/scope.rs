@@ -93,10 +93,15 @@ impl Scope {
     }
 
     async fn of_lines(&mut self, ask: &Asker<'_>, lines: LogExpr) -> Result<()> {
-        let query = Rows::new(Signal::Logs, lines.to_string()).count(&SERVICE_LABELS.join(", "), ask.times.now.ms());
-        let busiest = best(ask.instant(Signal::Logs, &query, ask.times.now).await?, OWN_MAX, |(_, count)| *count);
-        self.name_after(&busiest.into_iter().map(|(labels, _)| labels).collect::<Vec<_>>());
-        self.lines = Some(lines);
+        for range in [ask.times.now, ask.times.before] {
+            let query = Rows::new(Signal::Logs, lines.to_string()).count(&SERVICE_LABELS.join(", "), range.ms());
+            let busiest = best(ask.instant(Signal::Logs, &query, range).await?, OWN_MAX, |(_, count)| *count);
+            if !busiest.is_empty() {
+                self.name_after(&busiest.into_iter().map(|(labels, _)| labels).collect::<Vec<_>>());
+                self.lines = Some(lines);
+                break;
+            }
+        }
         Ok(())
     }
 

@@ -17,7 +17,7 @@ const LABELS_MAX: usize = 4;
 pub(super) fn quoted(text: &str) -> String {
     let start = start_of(text, TEXT_BYTES_MAX);
     let is_raw =
-        start.contains('"') && quote(&start.replace('"', "'")).len() == start.len() + 2 && !start.contains('`');
+        start.contains('"') && quote(&start.replace(['"', '\\'], "'")).len() == start.len() + 2 && !start.contains('`');
     let quoted = if is_raw { format!("`{start}`") } else { quote(start) };
     quoted + if start.len() < text.len() { "…" } else { "" }
 }

@@ -85,7 +85,7 @@ impl Filter {
             Some(quoted) => Ok(quoted),
             None if is_label_name(key) => Ok(key),
             None if key == TRACE_ID => Err(self.language.misuse(
-                "needs a key such as on(pod), because series and streams have no trace id; to filter lines by trace id, put it behind a |",
+                "needs a key such as on(pod), because series and streams have no trace id; only spans have one, and the lines behind a | of LogQL",
             )),
             None => Err(self.language.misuse(format_args!(
                 "has the key {key:?}, which is no label name; name both sides with on(outer=inner), and quote a label with dots"

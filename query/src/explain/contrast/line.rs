@@ -10,7 +10,7 @@ use crate::logql::templates::start_of;
 use crate::logql::{LogEntry, logfmt_pairs};
 
 /// Name of a word that has none.
-pub(super) const WORD: &str = "text";
+pub(super) const WORD: &str = "word";
 const JSON: &str = r#"| json | __error__="""#;
 const LOGFMT: &str = "| logfmt";
 /// Bytes of a line that is parsed, and of a text whose words count.
@@ -99,11 +99,11 @@ mod tests {
 
     #[test]
     fn each_format_gives_its_values() {
-        assert_eq!(pairs(r#"{"app":"b","req":{"a.b":7},"took":1.5,"msg":"lost db-3"}"#), ["req_a_b=7", "text=db-3"]);
+        assert_eq!(pairs(r#"{"app":"b","req":{"a.b":7},"took":1.5,"msg":"lost db-3"}"#), ["req_a_b=7", "word=db-3"]);
         assert_eq!(pairs(r#"org="a b" __logql__=x"#), ["org=a b"]);
         assert_eq!(
             pairs("10:00:01,5 ERROR no quota for tenant 42 at 10.0.0.1 (plan=free)"),
-            ["plan=free", "tenant=42", "text=10.0.0.1"]
+            ["plan=free", "tenant=42", "word=10.0.0.1"]
         );
     }
 

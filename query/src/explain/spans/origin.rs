@@ -80,7 +80,7 @@ impl Origin<'_> {
         let common = common_labels(operation, &profile, everything, share_min);
         let message = profile.terms().find(|term| term.label.name == "statusMessage" && profile.share(term) > 0.5);
         let text = format!(
-            "{noun} begin in {operation}{}: {} of its {} traces {verb}, and {} in the baseline{}{}",
+            "{noun} begin in {operation}{}: {} of its {} traces {verb}, against {} in the baseline{}{}",
             if common.is_empty() { String::new() } else { format!(" ({})", words::labels(&common)) },
             words::percent(now),
             now.whole,
