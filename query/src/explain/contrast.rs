@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::profile::Profile;
 use super::ask::Asker;
-use super::counts::{COUNT_MIN, Rise, Share, rise, surprise};
+use super::counts::{COUNT_MIN, Rise, Share, may_have_risen, rise, surprise};
 use super::names::{SERVICE_LABELS, has_word, is_outcome, is_place, preference};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Probe, Signal};
@@ -84,6 +84,15 @@ impl Comparison<'_> {
     /// Returns the findings, best first.
     pub(super) async fn run(&self, ask: &Asker<'_>) -> Result<Vec<Candidate>> {
         let (now, before) = (ask.times.now, ask.times.before);
+        let ratio = sum(&self.exposure.before) / sum(&self.exposure.now);
+        let is_flat = !may_have_risen(sum(&self.hits.now), sum(&self.hits.before), ratio);
+        if is_flat
+            && self.needs_rise()
+            && rise(self.hits, self.exposure, FACTOR, TESTS).is_none()
+            && rise(self.hits, &self.exposure.lifetime(), FACTOR, TESTS).is_none()
+        {
+            return Ok(Vec::new());
+        }
         let selected = ask.count(&self.words, self.selected, now).await?;
         if selected.value < COUNT_MIN {
             return Ok(Vec::new());

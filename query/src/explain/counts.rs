@@ -75,6 +75,11 @@ pub(super) fn surprise(now: f64, before: f64, ratio: f64) -> f64 {
     (2.0 * (term(now, expected) + term(before, expected * ratio))).max(0.0).sqrt().copysign(now - expected)
 }
 
+/// Whether a tenth of `now` may be in excess. Otherwise, no value of these rows is likely to stand out.
+pub(super) fn may_have_risen(now: f64, before: f64, ratio: f64) -> bool {
+    ratio <= 0.0 || surprise(0.9 * now, before, ratio) > -1.0
+}
+
 #[derive(Clone, Copy)]
 struct Rate {
     hits: f64,

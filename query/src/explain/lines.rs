@@ -11,7 +11,7 @@ use trine_store::index::Matcher;
 
 use super::ask::Asker;
 use super::contrast::{Comparison, Role, TESTS};
-use super::counts::{COUNT_MIN, rise, surprise};
+use super::counts::{COUNT_MIN, may_have_risen, rise, surprise};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Probe, Signal};
 use super::rows::{self, Rows, one_of, selector};
@@ -23,6 +23,7 @@ use crate::logql::LogValue;
 use crate::logql::ast::{LogExpr, Stage};
 
 const ERROR_LEVELS: [&str; 3] = ["error", "critical", "fatal"];
+const MANY_LINES: f64 = 100_000.0;
 const COMPARISONS_MAX: usize = 5;
 /// Lines of a service that are searched for a status.
 const FORMAT_LINES: usize = 20;
@@ -41,6 +42,12 @@ struct Streams {
 }
 
 impl Streams {
+    /// The lines of the baseline's first stretch for each line of the range, if the baseline is large.
+    fn stretch_ratio(&self) -> Option<f64> {
+        let Steps { before, now } = &self.total;
+        (sum(before) >= MANY_LINES).then(|| before.iter().take(now.len()).sum::<f64>() / sum(now))
+    }
+
     fn rows(&self) -> Rows {
         Rows::new(Signal::Logs, selector(&self.matchers))
     }
@@ -172,7 +179,12 @@ async fn suspects_of<'a>(ask: &Asker<'_>, streams: &'a Streams) -> Result<Vec<Su
     // Access logs have no level, or the same for each status.
     if let Some(filter) = server_errors(ask, streams).await? {
         let selected = streams.rows().and(&filter);
-        if ask.count("", &selected, ask.times.now).await?.value >= COUNT_MIN + sum(&found[0].hits.now) {
+        let lines = ask.count("", &selected, ask.times.now).await?.value;
+        let mut is_suspect = lines >= COUNT_MIN + sum(&found[0].hits.now);
+        if is_suspect && let Some(ratio) = streams.stretch_ratio() {
+            is_suspect = may_have_risen(lines, ask.count("", &selected, ask.times.first_stretch()).await?.value, ratio);
+        }
+        if is_suspect {
             found.push(Suspects {
                 streams,
                 all: streams.rows(),

@@ -85,6 +85,11 @@ impl Times {
         Ok(Self { now, before: Range { start_ms: before.start_ms + before.ms() % step_ms, ..before }, step_ms })
     }
 
+    /// The first steps of the baseline, as many as the range has. In much data, they tell whether the rest is worth reading.
+    pub(super) fn first_stretch(self) -> Range {
+        Range { end_ms: self.before.end_ms.min(self.before.start_ms + self.now.ms()), ..self.before }
+    }
+
     pub(super) fn steps_of(self, range: Range) -> usize {
         (range.ms() / self.step_ms) as usize
     }

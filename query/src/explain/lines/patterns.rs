@@ -53,7 +53,7 @@ impl Pattern {
 }
 
 pub(super) async fn probe(ask: &Asker<'_>, all: &Streams, services: &[Streams], service_label: &str) -> Result<()> {
-    let counted = count(ask, &all.rows().text()).await?;
+    let counted = count(ask, all).await?;
     let (lifetime, tests) = (all.total.lifetime(), counted.len().max(TESTS));
     let usual = [false, true]
         .map(|is_error| usual_burst(counted.iter().filter(|pattern| pattern.is_error() == is_error), &lifetime));

@@ -13,13 +13,14 @@ use crate::explain::counts::{COUNT_MIN, rise};
 use crate::explain::report::Signal;
 use crate::explain::rows::{Rows, differs};
 use crate::explain::steps::{Steps, best, sum};
-use crate::explain::times::Range;
+use crate::explain::times::{Range, Times};
 
 /// Factor by which slow spans must rise.
 const FACTOR: f64 = 2.0;
 /// Distance from the 95th percentile, for changes that stay within a power of two.
 const MARGIN: f64 = 1.1;
 const SLOW_SHARE_MAX: f64 = 0.05;
+const PART_SPANS: f64 = 50_000.0;
 const TROUBLES_MAX: usize = 8;
 /// Names that the limit of a whole service may leave out.
 const LEFT_OUT_MAX: usize = 10;
@@ -48,9 +49,15 @@ pub(super) async fn find(ask: &Asker<'_>, operations: &Operations) -> Result<Vec
             None => limits.extend(named),
         }
     }
-    // A part of the baseline tells whether all of it is worth reading.
-    if limits.is_empty() && !slightly_slower(ask, operations, ask.times.before.part(3, 6)).await?.is_empty() {
-        limits = slightly_slower(ask, operations, ask.times.before).await?;
+    // A part of each range tells whether all of it is worth reading.
+    let (Times { now, before, .. }, parts) =
+        (ask.times, (sum(&operations.total.now) / PART_SPANS).clamp(1.0, 10.0) as i64);
+    if limits.is_empty()
+        && !slightly_slower(ask, operations, before.part(3 * parts, 6 * parts), now.part(2 * parts / 3, parts))
+            .await?
+            .is_empty()
+    {
+        limits = slightly_slower(ask, operations, before, now).await?;
     }
     let mut troubles = Vec::new();
     for Limit { operation, all, ns, .. } in best(limits, TROUBLES_MAX, |limit| limit.clarity) {
@@ -91,9 +98,9 @@ fn best_limit(
 }
 
 /// Operations in which a fifth of the spans is slow now.
-async fn slightly_slower(ask: &Asker<'_>, operations: &Operations, before: Range) -> Result<Vec<Limit>> {
+async fn slightly_slower(ask: &Asker<'_>, operations: &Operations, before: Range, now: Range) -> Result<Vec<Limit>> {
     let mut quantiles = Vec::new();
-    for (quantile, range) in [(1.0 - SLOW_SHARE_MAX, before), (0.8, ask.times.now)] {
+    for (quantile, range) in [(1.0 - SLOW_SHARE_MAX, before), (0.8, now)] {
         let query = format!(
             "{} | quantile_over_time(duration, {quantile}) by ({}) with (precise=true)",
             operations.rows.text(),

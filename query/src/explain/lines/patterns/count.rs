@@ -1,11 +1,11 @@
 //! Finds one set of log patterns for both ranges, and counts their lines.
 use std::collections::BTreeMap;
 
-use super::{FACTOR, Pattern};
+use super::{FACTOR, Pattern, SHARE_FACTOR};
 use crate::error::Result;
 use crate::explain::ask::Asker;
 use crate::explain::counts::surprise;
-use crate::explain::lines::ERROR_LEVELS;
+use crate::explain::lines::{ERROR_LEVELS, Streams};
 use crate::explain::report::Probe;
 use crate::explain::steps::Steps;
 use crate::explain::times::{NS_PER_MS, Range};
@@ -19,7 +19,9 @@ const NEW_MAX: usize = 50;
 const PARTS: i64 = 4;
 const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
 
-pub(super) async fn count(ask: &Asker<'_>, selector: &str) -> Result<Vec<Pattern>> {
+/// Returns no patterns if a part of a large baseline shows that none has risen.
+pub(super) async fn count(ask: &Asker<'_>, streams: &Streams) -> Result<Vec<Pattern>> {
+    let selector = &streams.rows().text();
     let (times, step_ns) = (ask.times, ask.times.step_ms * NS_PER_MS / PARTS);
     let now = ask.patterns(selector, times.now, step_ns, &[]).await?;
     let before = ask.patterns(selector, times.before, step_ns, &[]).await?;
@@ -37,6 +39,17 @@ pub(super) async fn count(ask: &Asker<'_>, selector: &str) -> Result<Vec<Pattern
             &format!("{} lines match none of the {} most frequent patterns", now.unmatched, known.len()),
         );
     }
+    if streams.stretch_ratio().is_some() {
+        let stretch = times.first_stretch();
+        let ratio = stretch.ms() as f64 / times.now.ms() as f64;
+        let (now, before) = (totals(&now), totals(&ask.patterns(selector, stretch, step_ns, &known).await?));
+        if !now
+            .iter()
+            .any(|(text, lines)| seems_to_rise(*lines, before.get(text).copied().unwrap_or(0.0), ratio, SHARE_FACTOR))
+        {
+            return Ok(Vec::new());
+        }
+    }
     let before = ask.patterns(selector, times.before, step_ns, &known).await?;
     let mut counted: BTreeMap<&str, Pattern> = BTreeMap::new();
     for (answer, range) in [(&now, times.now), (&before, times.before)] {
@@ -51,6 +64,20 @@ pub(super) async fn count(ask: &Asker<'_>, selector: &str) -> Result<Vec<Pattern
         }
     }
     Ok(counted.into_values().collect())
+}
+
+fn totals(answer: &Patterns) -> BTreeMap<String, f64> {
+    let mut totals = BTreeMap::new();
+    for series in &answer.series {
+        *totals.entry(series.pattern.clone()).or_default() +=
+            series.counts.iter().map(|(_, lines)| *lines as f64).sum::<f64>();
+    }
+    totals
+}
+
+/// The baseline is `ratio` times as large.
+fn seems_to_rise(now: f64, before: f64, ratio: f64, factor: f64) -> bool {
+    now * ratio > factor * before && surprise(now, before, ratio) > 3.0
 }
 
 fn step_of(time_ns: i64, range: Range, step_ms: i64) -> usize {
@@ -68,7 +95,7 @@ fn new_samples<'a>(now: &'a Patterns, before: &Patterns) -> Vec<(&'a str, u64)> 
     let ratio = before.unmatched.max(1) as f64 / now.unmatched.max(1) as f64;
     let is_new = |(line, count): &(&str, u64)| {
         let (now, before) = (*count as f64, shapes.get(&shape(line)).copied().unwrap_or(0.0));
-        now * ratio > FACTOR * before && surprise(now, before, ratio) > 3.0
+        seems_to_rise(now, before, ratio, FACTOR)
     };
     samples(now).filter(is_new).collect()
 }
