@@ -31,6 +31,7 @@ pub(crate) mod retired_replica;
 mod room;
 mod seal_policy;
 mod sealer;
+mod strays;
 mod stream_ages;
 
 pub(crate) use actor::LedgerCut;
@@ -54,3 +55,4 @@ pub use room::Room;
 pub(crate) use room::unit_of;
 pub(crate) use seal_policy::series_bytes_limit;
 pub use seal_policy::{SealCause, SealCounts};
+pub(crate) use strays::is_file_of;

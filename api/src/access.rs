@@ -30,8 +30,8 @@ use rules::is_change;
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
 
-/// Paths below which a cluster's tokens and settings change.
-const CONFIGURING: [&str; 2] = ["/admin/v1/tokens", "/admin/v1/settings"];
+/// Paths below which changes are recorded in every mode.
+const ALWAYS_RECORDED: [&str; 3] = ["/admin/v1/tokens", "/admin/v1/settings", "/trine/v1/deletions"];
 
 /// Status in the record of a request that ended without an answer, as in the logs of nginx.
 const NO_ANSWER: u16 = 499;
@@ -67,8 +67,8 @@ pub(crate) async fn layer<F: Future<Output = Response>>(
     match table.mode {
         _ if rule == Rule::Open => return next(request).await,
         AccessMode::Off => {
-            // A cluster that nobody has configured stores nothing of its own. Tokens and settings are how one is configured.
-            let is_recorded = changes && CONFIGURING.iter().any(|start| path.starts_with(start));
+            // A cluster stores nothing of its own until an operator configures it or deletes data.
+            let is_recorded = changes && ALWAYS_RECORDED.iter().any(|start| path.starts_with(start));
             let record = is_recorded.then(|| recorded(&table, &request, from, api.now_ns()));
             return run(&api, next, request, record).await;
         }

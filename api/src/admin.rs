@@ -7,6 +7,7 @@ pub mod backups;
 mod blocks;
 mod cardinality;
 pub mod cluster;
+pub(crate) mod deletions;
 pub mod demotion;
 mod handler;
 pub mod healing;

@@ -14,7 +14,7 @@ mod views;
 use std::sync::Arc;
 
 pub use blocks::Blocks;
-pub use deletions::{DeleteProgress, DeleteRequest, Deletions};
+pub use deletions::{DeleteProgress, DeleteRequest, Deletions, FoundTraces};
 pub use health::{Health, Troubles};
 pub use ingest::{Election, Ingest, ReplicaClaim, ShardPart, WriteError};
 pub use ledger::Accounts;

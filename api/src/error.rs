@@ -336,8 +336,13 @@ impl ApiError {
 
     /// The reply in a family's words.
     pub fn respond(&self, family: Family) -> Response {
+        failures::tell(self.status(family), self);
+        self.respond_unlogged(family)
+    }
+
+    /// The reply to a request whose text must stay out of the log.
+    pub(crate) fn respond_unlogged(&self, family: Family) -> Response {
         let status = self.status(family);
-        failures::tell(status, self);
         if family == Family::Grpc {
             return self.to_grpc().into_http();
         }

@@ -24,7 +24,8 @@ use trine_store::tsdb::{self, MetricsHead, MetricsView};
 
 use self::rules::StoredRules;
 use crate::backend::{
-    Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
+    Election, FoundTraces, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles,
+    WriteError,
 };
 
 /// Number of the shards of [`heads`].
@@ -135,6 +136,7 @@ pub struct Cluster {
     pub troubles: Mutex<Troubles>,
     /// Deletions so far.
     pub deleted: Mutex<Vec<Deletion>>,
+    pub deleted_traces: Mutex<Vec<FoundTraces>>,
     pub rules: StoredRules,
     /// Amount that tenants may still send; a request passes while it is not negative. `None`: no limit.
     pub allowance: Mutex<Option<i64>>,
@@ -163,6 +165,7 @@ impl Cluster {
             demotions: Mutex::default(),
             troubles: Mutex::default(),
             deleted: Mutex::default(),
+            deleted_traces: Mutex::default(),
             rules: StoredRules::default(),
             allowance: Mutex::default(),
             limits: Mutex::default(),
@@ -178,6 +181,7 @@ impl Cluster {
         self.written.lock().unwrap().clear();
         self.demotions.lock().unwrap().clear();
         self.deleted.lock().unwrap().clear();
+        self.deleted_traces.lock().unwrap().clear();
         self.rules.stored.lock().unwrap().clear();
         *self.spreads.lock().unwrap() = Spreads::none();
     }

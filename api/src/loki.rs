@@ -1,6 +1,6 @@
 //! Loki: push, the query API, rules and status.
 mod collect;
-mod delete;
+pub(crate) mod delete;
 mod detected;
 pub(crate) mod metadata;
 mod params;

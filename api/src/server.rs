@@ -51,6 +51,7 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(ui::routes())
         .merge(links::routes())
         .merge(explain::routes())
+        .merge(admin::deletions::routes())
         .merge(silences::routes())
         .merge(access::routes());
     let port = Port { api: api.clone(), has_ui: true };

@@ -6,7 +6,7 @@
 //! admin                        `trine admin` and `trine backup`, one file for each topic
 //! query tail targets rules     questions to a cluster; checks and tests of rules
 //! explain                      differences between a time range and its baseline
-//! silence                      silences of alerts
+//! silence delete               silences of alerts; deletions of data
 //! export import transfer       data out and in; the progress and the batches of both
 //! compare                      answers of an old system beside those of a cluster
 //! inspect                      contents of a block file
@@ -21,6 +21,7 @@ pub mod bench;
 mod client;
 pub mod compare;
 pub mod completions;
+pub mod delete;
 pub mod demo;
 mod error;
 pub mod explain;

@@ -13,6 +13,7 @@ use trine_cli::admin::{AdminFlags, StatusFlags, with_groups};
 use trine_cli::bench::BenchCommand;
 use trine_cli::compare::CompareFlags;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
+use trine_cli::delete::DeleteFlags;
 use trine_cli::demo::DemoFlags;
 use trine_cli::explain::ExplainFlags;
 use trine_cli::export::ExportFlags;
@@ -125,6 +126,8 @@ pub(crate) enum Command {
     Rules(RulesFlags),
     /// Silence alerts in the Alertmanagers of a cluster.
     Silence(SilenceFlags),
+    /// Delete metrics, logs or traces.
+    Delete(Box<DeleteFlags>),
     /// Show the contents of a node's data file.
     Inspect(InspectFlags),
     /// Export metrics, logs and traces to files or to a receiver.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! admin links overview backtest audit    JSON documents of Trine's own routes
-//! alerting views explain                 those of silences, saved views and Explain
+//! alerting views explain deletions       those of silences, saved views, Explain and deletions
 //! remote_write remote_read loki_push     protobuf messages of Prometheus and Loki
 //! chunk snappy                           Prometheus' chunks; the compression of these messages
 //! tenant headers credentials             names of tenants; equal headers; the admin token
@@ -14,6 +14,7 @@ pub mod audit;
 pub mod backtest;
 pub mod chunk;
 pub mod credentials;
+pub mod deletions;
 pub mod explain;
 pub mod headers;
 pub mod links;

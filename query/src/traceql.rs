@@ -35,6 +35,7 @@ pub use engine::{
     search, search_in_slices, tag_values, tag_values_v1, tags, tags_v1, trace_by_id,
 };
 pub use filter::{Around, FilteredTrace, TraceFilter};
+pub use filters::refuse_filters;
 pub use model::{
     ROOT_MISSING, ScopeTags, SearchAnswer, SearchMetrics, SearchQuery, SearchRequest, ServiceStats, SpanHit, SpanRow,
     SpanSetHit, SpanStream, TagScope, TagType, TagValue, TagValuesAnswer, TagsAnswer, TraceAnswer, TraceHit,

@@ -330,7 +330,7 @@ pub fn encode_generator(command: &Command) -> Vec<u8> {
     out
 }
 
-/// Encodes a step of a request to delete log lines. The shard must have level 2.
+/// Encodes a step of a request to delete log lines or traces. The shard must have [`LinesStep::level`].
 pub fn encode_delete_lines(step: &LinesStep) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 9];
     step.encode(&mut out);

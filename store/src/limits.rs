@@ -1,19 +1,21 @@
-//! Data that readers of a shard do not see: facts older than their retention, and deleted series and lines.
+//! Data that readers of a shard do not see: facts older than their retention, and deleted series, lines and traces.
 //!
 //! These come out of the shard's log, so they are the same on every replica at one position. They hide at once; compaction
 //! leaves out what they hide when it rewrites a block.
 mod lines;
 mod streams;
+mod traces;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use lines::{DeleteLines, DeleteStep, LineTombstone, LineTombstones, LinesStep};
 pub use streams::{AgesChange, StreamAge, StreamAges, StreamCutoffs, StreamRules};
+pub use traces::{DeleteTraces, HiddenTraces, TraceIds};
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::index::{MatchOp, Matcher};
-use crate::model::TENANT_BYTES_MAX;
+use crate::model::{Signal, TENANT_BYTES_MAX};
 use crate::slots::Share;
 
 /// From which time on facts of one signal are kept, by tenant. Times are ms for metrics, ns for rows.
@@ -184,11 +186,19 @@ impl Tombstone {
 /// The log lines that readers do not see, although they are newer than their tenant's cut-off. Shards have them from level 2 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HiddenLines {
+    /// Requests to delete lines, and from level 3 on those to delete traces.
     pub tombstones: LineTombstones,
     pub ages: StreamAges,
 }
 
 impl HiddenLines {
+    /// The part that a compaction of a signal leaves out.
+    pub(crate) fn to_remove(&self, signal: Signal) -> Self {
+        let mut tombstones = self.tombstones.clone();
+        tombstones.retain(|tombstone| tombstone.removes_at.is_some() && tombstone.delete.signal() == signal);
+        Self { tombstones, ages: if signal == Signal::Logs { self.ages.clone() } else { StreamAges::default() } }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.tombstones.is_empty() && self.ages.rules.is_empty()
     }

@@ -57,6 +57,7 @@ pub use head::{HeadStats, HeadView, RowsHead};
 pub use logs::{Arrivals, LogChunk, LogChunks, Stretch};
 pub use measure::MeasureStreams;
 pub use needles::Needles;
+pub(crate) use removal::test_of;
 pub use removal::{CompileLineTest, Deletion, LineTest, Removal};
 pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
 pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamClass, StreamSelector};

@@ -117,6 +117,8 @@ struct State {
     lazy_bytes: usize,
     /// The writer will not look at the queue within `idle_flush` by itself.
     is_asleep: bool,
+    /// Some segment from before the last [`Wal::erase`] is still on disk.
+    is_erasing: bool,
     stopping: bool,
     fatal: Option<Fatal>,
 }
@@ -171,6 +173,7 @@ impl Wal {
             urgent: false,
             lazy_bytes: 0,
             is_asleep: false,
+            is_erasing: false,
             stopping: false,
             fatal: None,
         };
@@ -265,6 +268,18 @@ impl Wal {
     /// could hide the removal and join the two streams.
     pub fn remove_stream(&self, stream: u64, done: Done) {
         self.enqueue(done, |index| Ok(index.remove(stream).then_some(writer::Change::Remove { stream })));
+    }
+
+    /// Goes on in a new file, and deletes each present file as soon as no stream needs it. Drops no entry.
+    ///
+    /// On a full disk, `done` gets the error and nothing changes. A new open forgets the call.
+    pub fn erase(&self, done: Done) {
+        self.enqueue(done, |_| Ok(Some(writer::Change::Erase)));
+    }
+
+    /// Whether streams still keep a file from before the last successful [`Self::erase`].
+    pub fn is_erasing(&self) -> bool {
+        self.shared().state().is_erasing
     }
 
     /// The entries of a prefix of `range`: as many as fit in `bytes_max` payload bytes, and at least one if the first is

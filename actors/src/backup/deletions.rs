@@ -1,6 +1,6 @@
 //! Deletions that came after the time of a restore. The restored cluster gets them as open requests.
 //!
-//! The archived tables have the requests to delete lines. Those to delete series pass through the metadata too quickly, so
+//! The archived tables have the requests to delete lines and traces. Those to delete series pass through the metadata too quickly, so
 //! they come from the logs. From level 3 on, `deletions/` has a copy of each such entry, and no log must be searched.
 
 use std::collections::BTreeMap;
@@ -60,6 +60,13 @@ pub struct LaterDeletions {
     pub warnings: Vec<String>,
 }
 
+impl LaterDeletions {
+    /// Whether the restore deletes traces, which needs level 3.
+    pub(crate) fn has_traces(&self) -> bool {
+        self.known.iter().any(|deletion| deletion.signal == Signal::Traces && !deletion.is_skipped)
+    }
+}
+
 fn deletion_of(entry: &[u8]) -> Option<(u64, DeleteSeries)> {
     let stamp = Stamp::read(entry).filter(|_| entry.get(1) == Some(&DELETE_KIND))?;
     if let Ok(Entry::Delete(delete)) = Entry::decode(entry) { Some((stamp.time_ms, delete)) } else { None }
@@ -110,8 +117,12 @@ impl Point {
         };
         for request in lines.into_values() {
             if tables.line_deletes.get(request.id).is_none() {
-                let is_skipped =
-                    list(request.id, request.made_ms, Signal::Logs, &request.tenant, request.query.clone());
+                let shown = match request.traces().map(|traces| traces.ids.len()) {
+                    Some(1) => "1 trace".to_owned(),
+                    Some(count) => format!("{count} traces"),
+                    None => request.query.clone(),
+                };
+                let is_skipped = list(request.id, request.made_ms, request.signal(), &request.tenant, shown);
                 // Tables are archived a moment after their change, so a shard may hide the lines of a skipped request.
                 let state = if is_skipped { LineDeleteState::Cancelled } else { LineDeleteState::Hiding };
                 Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
@@ -166,7 +177,9 @@ impl Search<'_> {
             for table in directory.map(some, read)? {
                 let Some(table) = self.sound(table)? else { continue };
                 // A table forgets old requests that are processed. Any other one that is gone was cancelled.
-                requests.retain(|_, request| request.state == LineDeleteState::Processed);
+                requests.retain(|_, request| {
+                    matches!(request.state, LineDeleteState::Processed | LineDeleteState::Wiping { .. })
+                });
                 requests.extend(table.requests().iter().map(|request| (request.id, request.clone())));
             }
         }

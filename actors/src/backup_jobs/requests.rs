@@ -229,7 +229,7 @@ pub(crate) async fn plan_restore(
     })
     .await?;
     let (from, backup) = (directory.name(), point.base.id.clone());
-    if !problems.is_empty() && level < Level::THIRD {
+    if (!problems.is_empty() || deletions.has_traces()) && level < Level::THIRD {
         return Err(BackupError::AboveCluster { backup, level: Level::THIRD.number(), cluster: level });
     }
     problems.truncate(MISSING_MAX);

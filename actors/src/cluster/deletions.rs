@@ -1,5 +1,8 @@
-//! Deletion of series and log lines, for the surfaces.
-use trine_store::limits::DeleteSeries;
+//! Deletion of series, log lines and traces, for the surfaces.
+use std::collections::BTreeSet;
+
+use trine_store::limits::{DeleteSeries, DeleteTraces};
+use trine_store::model::Signal;
 
 use super::Cluster;
 use super::upgrade::{UpgradeError, unfinished};
@@ -9,7 +12,32 @@ use crate::retention::deletions::delete_series;
 pub use crate::retention::deletions::{DeleteError, NotApplied};
 use crate::retention::line_deletes::advance;
 
-/// Failure to delete log lines, or to cancel that.
+/// Spans that come during the cancel window may start so much before or after the known ones.
+const MARGIN_NS: i64 = 3600 * 1_000_000_000;
+
+/// Traces to delete, as lookups have found them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FoundTraces {
+    pub ids: BTreeSet<[u8; 16]>,
+    pub spans: u64,
+    /// Earliest and latest start of their spans, Unix ns.
+    pub range_ns: (i64, i64),
+}
+
+impl FoundTraces {
+    /// Text and range of the request with this id. The query may hold a secret, so only its hash is kept.
+    fn into_request(self, id: u64, query: Option<&str>) -> Result<(String, (i64, i64)), LineDeleteError> {
+        let Self { ids, spans, range_ns: (first_ns, last_ns) } = self;
+        if !(1..=DeleteTraces::IDS_MAX).contains(&ids.len()) {
+            return Err(LineDeleteError::TraceCount { count: ids.len() });
+        }
+        let query_hash = query.map(|query| blake3::hash(format!("{id:016x}{query}").as_bytes()).to_string());
+        let range_ns = (first_ns.saturating_sub(MARGIN_NS), last_ns.saturating_add(MARGIN_NS));
+        Ok((DeleteTraces { ids, spans, query_hash }.text(), range_ns))
+    }
+}
+
+/// Failure to delete log lines or traces, or to cancel that.
 #[derive(Debug, thiserror::Error)]
 pub enum LineDeleteError {
     /// The cluster's level has no such requests yet.
@@ -17,6 +45,11 @@ pub enum LineDeleteError {
     Unfinished(#[from] UpgradeError),
     #[error("the cancel window is timed by the clocks of most nodes, and these do not answer; try again in a moment")]
     NoTime,
+    #[error(
+        "a request deletes 1 to {} traces, and this one has {count}; change its query or time range",
+        DeleteTraces::IDS_MAX
+    )]
+    TraceCount { count: usize },
     #[error(transparent)]
     Meta(#[from] meta::Error),
     /// The cluster will do the rest by itself.
@@ -32,17 +65,37 @@ impl Cluster {
 
     /// Deletes the lines that a checked query finds between two times in Unix ns. Returns the id of the request once no query
     /// sees them any more.
-    pub async fn delete_lines(
+    pub async fn delete_lines(&self, tenant: &str, query: &str, range_ns: (i64, i64)) -> Result<u64, LineDeleteError> {
+        self.request_delete(rand::random(), tenant, (query.to_owned(), range_ns)).await
+    }
+
+    /// Deletes whole traces, which `query` has found if there is one. The cancel window is that of the
+    /// tenant's log lines. Returns the id of the request once no query sees the traces any more.
+    pub async fn delete_traces(
         &self,
         tenant: &str,
-        query: &str,
-        (start_ns, end_ns): (i64, i64),
+        found: FoundTraces,
+        query: Option<&str>,
     ) -> Result<u64, LineDeleteError> {
-        let (made_ms, id) = (self.time_of_change().await?, rand::random());
+        if self.context.meta().level < Level::THIRD {
+            return Err(unfinished(&self.context).await.into());
+        }
+        let id = rand::random();
+        let request = found.into_request(id, query)?;
+        self.request_delete(id, tenant, request).await
+    }
+
+    async fn request_delete(
+        &self,
+        id: u64,
+        tenant: &str,
+        (query, (start_ns, end_ns)): (String, (i64, i64)),
+    ) -> Result<u64, LineDeleteError> {
+        let made_ms = self.time_of_change().await?;
         let meta = self.context.meta();
         let table = meta.settings.as_ref().ok_or(meta::Error::Refused(crate::error::wire_text::Refusal::NoSettings))?;
-        let due_ms = made_ms.saturating_add(table.rows.get(Some(tenant), Setting::LogsCancelPeriod));
-        let (tenant, query, state) = (tenant.to_owned(), query.to_owned(), LineDeleteState::Hiding);
+        let cancel_ms = table.rows.get(Some(tenant), Setting::LogsCancelPeriod);
+        let (tenant, due_ms, state) = (tenant.to_owned(), made_ms.saturating_add(cancel_ms), LineDeleteState::Hiding);
         let request = LineDelete { id, tenant, query, start_ns, end_ns, made_ms, due_ms, state };
         self.change_line_delete(id, LineDeleteChange::Request(request)).await?;
         Ok(id)
@@ -55,10 +108,17 @@ impl Cluster {
     }
 
     /// The requests of a tenant as this node knows them, oldest first, and the number of shards.
-    pub fn line_deletes(&self, tenant: &str) -> (Vec<LineDelete>, usize) {
+    pub fn delete_requests(&self, tenant: &str) -> (Vec<LineDelete>, usize) {
         let meta = self.context.meta();
         let own = meta.line_deletes.requests().iter().filter(|request| request.tenant == tenant);
         (own.cloned().collect(), meta.shards.len())
+    }
+
+    /// The same for log lines alone.
+    pub fn line_deletes(&self, tenant: &str) -> (Vec<LineDelete>, usize) {
+        let (mut requests, shards_count) = self.delete_requests(tenant);
+        requests.retain(|request| request.signal() == Signal::Logs);
+        (requests, shards_count)
     }
 
     async fn time_of_change(&self) -> Result<u64, LineDeleteError> {
@@ -72,5 +132,28 @@ impl Cluster {
     async fn change_line_delete(&self, id: u64, change: LineDeleteChange) -> Result<(), LineDeleteError> {
         self.change_table(&Command::ChangeLineDeletes(change), |state| state.line_deletes.changes()).await?;
         advance(&self.context, id).await.map_err(|source| LineDeleteError::NotYet { id, source })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(count: usize) -> FoundTraces {
+        FoundTraces { ids: (0..count as u128).map(u128::to_be_bytes).collect(), spans: 7, range_ns: (0, i64::MAX) }
+    }
+
+    #[test]
+    fn a_request_keeps_only_a_salted_hash_of_its_query() {
+        let [(text, range_ns), (other, _)] = [1, 2].map(|id| found(1).into_request(id, Some("hunter2")).unwrap());
+        assert_eq!(text, format!("traces 7 {} {:032}", blake3::hash(b"0000000000000001hunter2"), 0));
+        assert_ne!(text, other);
+        assert_eq!(range_ns, (-MARGIN_NS, i64::MAX));
+    }
+
+    #[test]
+    fn a_request_has_neither_no_trace_nor_too_many() {
+        let counts = [0, 1, DeleteTraces::IDS_MAX, DeleteTraces::IDS_MAX + 1];
+        assert_eq!(counts.map(|count| found(count).into_request(1, None).is_ok()), [false, true, true, false]);
     }
 }

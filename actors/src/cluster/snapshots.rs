@@ -16,7 +16,7 @@ use crate::context::NodeContext;
 use crate::shard::{PoolError, ShardHandle};
 
 /// Directory of snapshots in the data directory.
-const SNAPSHOTS_DIR: &str = "snapshots";
+pub(super) const SNAPSHOTS_DIR: &str = "snapshots";
 /// A block that is compacted away meanwhile is left out of another try.
 const TRIES: u32 = 3;
 /// Time that this node's followers get for their seals, after the leaders have finished theirs.

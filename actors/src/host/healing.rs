@@ -273,7 +273,7 @@ impl Healing {
 
     /// Removes the files of healed records that have been healed for `keep_ms`, and of the oldest healed ones while the
     /// quarantine has more than `bytes_max`. Files of anything else stay.
-    pub fn sweep(&self, now_ms: u64, keep_ms: u64, bytes_max: u64) {
+    pub fn sweep(&self, now_ms: u64, keep_ms: impl Fn(&Record) -> u64, bytes_max: u64) {
         self.notice_removed(now_ms);
         let healed = |r: &Record| r.state == State::Healed && !r.kept.is_empty();
         let mut healed: Vec<Record> = self.lock().records.iter().filter(|r| healed(r)).cloned().collect();
@@ -283,7 +283,7 @@ impl Healing {
         healed.sort_by_key(|r| r.changed_ms);
         let mut used = bytes_of(&self.dir);
         for record in healed {
-            let old = now_ms.saturating_sub(record.changed_ms) >= keep_ms;
+            let old = now_ms.saturating_sub(record.changed_ms) >= keep_ms(&record);
             if !old && used <= bytes_max {
                 continue;
             }
@@ -417,7 +417,7 @@ mod tests {
             assert_eq!(records[1].reason, Reason::RecordLost);
             assert_eq!(Healing::open(dir.path()).unwrap().records(), records, "written down");
             assert_eq!(after.found(damage("four")), 4, "no id is used twice");
-            after.sweep(u64::MAX, 0, 0);
+            after.sweep(u64::MAX, |_| 0, 0);
             assert!(quarantine.join("000002/file").exists(), "it is not known whether it was healed");
         }
     }
@@ -431,7 +431,7 @@ mod tests {
         assert_eq!((healing.records()[0].state, healing.records()[0].kept.as_str()), (State::Failed, "000041"));
         assert_eq!(healing.found(damage("one")), 42);
         fs::remove_dir(&stray).unwrap();
-        healing.sweep(5, 1000, u64::MAX);
+        healing.sweep(5, |_| 1000, u64::MAX);
         assert_eq!((healing.records()[0].state, healing.records()[0].kept.as_str()), (State::Healed, ""));
     }
 
@@ -450,12 +450,12 @@ mod tests {
             kept.push(at);
         }
         let later = crate::host::clock::unix_ms() + 1000;
-        healing.sweep(later, 0, 0);
+        healing.sweep(later, |_| 0, 0);
         assert!(kept.iter().all(|p| p.exists()), "not healed yet");
         healing.update(id, State::Healed, "");
-        healing.sweep(later, 1 << 40, u64::MAX);
+        healing.sweep(later, |_| 1 << 40, u64::MAX);
         assert!(kept.iter().all(|p| p.exists()), "neither old nor too much");
-        healing.sweep(later, 1 << 40, 3);
+        healing.sweep(later, |_| 1 << 40, 3);
         assert!(kept.iter().all(|p| !p.exists()));
         assert_eq!(healing.records()[0].kept, "");
     }

@@ -1,10 +1,10 @@
-//! Requests to delete log lines, and how far each one is.
+//! Requests to delete log lines or traces, and how far each one is.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use trine_store::limits::DeleteLines;
-use trine_store::model::TENANT_BYTES_MAX;
+use trine_store::limits::{DeleteLines, DeleteTraces};
+use trine_store::model::{Signal, TENANT_BYTES_MAX};
 
 use super::command::Reply;
 use super::state::MetaState;
@@ -36,14 +36,20 @@ pub enum LineDeleteState {
     Processed,
     /// Some shard may still hide the lines. The request goes once none does.
     Cancelled,
+    /// Nodes erase the other copies of traces, before `Processed`. From level 3 on.
+    Wiping {
+        /// The nodes that are done, each with its newest replica at that time.
+        wiped: BTreeMap<u64, u64>,
+    },
 }
 
-/// A request to delete the lines that a query finds.
+/// A request to delete the lines that a query finds, or some traces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineDelete {
     /// Drawn by the node that took the request.
     pub id: u64,
     pub tenant: String,
+    /// LogQL, or from level 3 on [`DeleteTraces::text`].
     pub query: String,
     /// Unix ns, both inclusive.
     pub start_ns: i64,
@@ -56,6 +62,15 @@ pub struct LineDelete {
 }
 
 impl LineDelete {
+    pub fn signal(&self) -> Signal {
+        if DeleteTraces::is_text(&self.query) { Signal::Traces } else { Signal::Logs }
+    }
+
+    /// The traces to delete; `None` in a request for log lines.
+    pub fn traces(&self) -> Option<DeleteTraces> {
+        DeleteTraces::parse(&self.query)
+    }
+
     /// The request as shards know it.
     pub(crate) fn lines(&self) -> DeleteLines {
         let (min_ns, max_ns) = (self.start_ns, self.end_ns);
@@ -117,6 +132,13 @@ impl LineDeletes {
         self.requests.iter().find(|request| request.id == id)
     }
 
+    /// The requests to delete traces whose cancel window is over.
+    pub(crate) fn removed_traces(&self) -> impl Iterator<Item = DeleteLines> {
+        use LineDeleteState::{Cancelled, Hidden, Hiding};
+        let past = self.requests.iter().filter(|request| !matches!(request.state, Hiding | Hidden | Cancelled));
+        past.filter(|request| request.signal() == Signal::Traces).map(LineDelete::lines)
+    }
+
     /// Number of changes ever made.
     pub(crate) fn changes(&self) -> u64 {
         self.changes
@@ -127,12 +149,23 @@ impl LineDeletes {
         self.requests.insert(self.requests.partition_point(|known| known.made_ms <= request.made_ms), request);
     }
 
+    /// Forgets the reports of another cluster's nodes, in the tables of a restore.
+    pub(super) fn restart_wipes(&mut self) {
+        for request in &mut self.requests {
+            if let LineDeleteState::Wiping { wiped } = &mut request.state {
+                wiped.clear();
+            }
+        }
+    }
+
     fn request(&mut self, new: LineDelete) -> Result<(), Refusal> {
         if self.get(new.id).is_some() {
             return Ok(());
         }
+        let query_bytes_max =
+            if new.signal() == Signal::Traces { DeleteTraces::TEXT_BYTES_MAX } else { QUERY_BYTES_MAX };
         for (what, text, bytes_max) in
-            [("a tenant", &new.tenant, TENANT_BYTES_MAX), ("a query", &new.query, QUERY_BYTES_MAX)]
+            [("a tenant", &new.tenant, TENANT_BYTES_MAX), ("a query", &new.query, query_bytes_max)]
         {
             if !(1..=bytes_max).contains(&text.len()) {
                 return Err(Refusal::NameBytes { what: what.to_owned(), bytes: text.len(), bytes_max });
@@ -156,7 +189,7 @@ impl LineDeletes {
         let request = request.ok_or(Refusal::UnknownLineDelete)?;
         let is_late = matches!(request.state, LineDeleteState::Removing { .. }) || at_ms > request.due_ms;
         match request.state {
-            LineDeleteState::Processed => return Err(Refusal::LineDeleteProcessed),
+            LineDeleteState::Processed | LineDeleteState::Wiping { .. } => return Err(Refusal::LineDeleteProcessed),
             LineDeleteState::Cancelled => {}
             _ if is_late && !is_forced => return Err(Refusal::LineDeleteBegun),
             _ => request.state = LineDeleteState::Cancelled,
@@ -165,12 +198,14 @@ impl LineDeletes {
     }
 
     fn advance(&mut self, id: u64, to: LineDeleteState) {
-        use LineDeleteState::{Hidden, Hiding, Processed, Removing};
+        use LineDeleteState::{Hidden, Hiding, Processed, Removing, Wiping};
         let Some(request) = self.requests.iter_mut().find(|request| request.id == id) else { return };
         match (&mut request.state, to) {
             (Removing { left }, Removing { left: now }) => left.retain(|shard| now.contains(shard)),
             (state @ Hiding, to @ Hidden) | (state @ Hidden, to @ Removing { .. }) => *state = to,
-            (state @ Removing { .. }, Processed) => {
+            (Wiping { wiped }, Wiping { wiped: more }) => wiped.extend(more),
+            (state @ Removing { .. }, to @ Wiping { .. }) => *state = to,
+            (state @ (Removing { .. } | Wiping { .. }), Processed) => {
                 *state = Processed;
                 self.forget_oldest();
             }
@@ -196,10 +231,31 @@ impl LineDeletes {
 }
 
 impl MetaState {
+    /// The highest id among a node's replicas of shards, or 0.
+    pub(crate) fn newest_replica(&self, node: u64) -> u64 {
+        self.shards.values().filter_map(|record| record.opened_on(node)).map(|held| held.replica).max().unwrap_or(0)
+    }
+
+    /// Whether a request waits for a node. A new replica may have brought the traces back from a node that was not done.
+    pub(crate) fn awaits_wipe(&self, request: &LineDelete, node: u64) -> bool {
+        let LineDeleteState::Wiping { wiped } = &request.state else { return false };
+        wiped.get(&node).is_none_or(|newest| *newest < self.newest_replica(node))
+    }
+
+    /// The ids of the requests that wait for a node.
+    pub(crate) fn wipes_of(&self, node: u64) -> Vec<u64> {
+        let requests = self.line_deletes.requests.iter();
+        requests.filter(|request| self.awaits_wipe(request, node)).map(|request| request.id).collect()
+    }
+
     /// Answers the number of changes, which tells a node whether it has applied this one.
     pub(super) fn change_line_deletes(&mut self, change: LineDeleteChange) -> Result<Reply, Refusal> {
-        if self.level < Level::SECOND {
-            return Err(Refusal::NeedsLevel { level: Level::SECOND.number() });
+        let level = match &change {
+            LineDeleteChange::Request(new) if new.signal() == Signal::Traces => Level::THIRD,
+            _ => Level::SECOND,
+        };
+        if self.level < level {
+            return Err(Refusal::NeedsLevel { level: level.number() });
         }
         let table = Arc::make_mut(&mut self.line_deletes);
         match change {
@@ -251,6 +307,31 @@ mod tests {
     }
 
     #[test]
+    fn a_wipe_waits_for_each_node_and_again_for_one_with_a_new_replica() {
+        let mut meta = MetaState::default();
+        let table = Arc::make_mut(&mut meta.line_deletes);
+        table.adopt(LineDelete { state: removing([]), ..request(7, "t", 5) });
+        for node in [1, 2] {
+            table.advance(7, LineDeleteState::Wiping { wiped: [(node, 10)].into() });
+        }
+        assert_eq!(table.cancel("t", 7, true, 0), Err(Refusal::LineDeleteProcessed));
+        let waits = |meta: &MetaState| [1, 2, 3].map(|node| meta.wipes_of(node) == [7]);
+        assert_eq!(waits(&meta), [false, false, true]);
+        meta.shards.entry(0).or_default().replicas.push(crate::meta::ReplicaRecord { replica: 11, node: 2 });
+        assert_eq!(waits(&meta), [false, true, true]);
+        Arc::make_mut(&mut meta.line_deletes).restart_wipes();
+        assert_eq!(waits(&meta), [true; 3]);
+        Arc::make_mut(&mut meta.line_deletes).advance(7, Processed);
+        assert_eq!(waits(&meta), [false; 3]);
+    }
+
+    #[test]
+    fn the_report_of_a_wipe_keeps_its_bytes() {
+        let report = LineDeleteChange::Advance { id: 7, to: LineDeleteState::Wiping { wiped: [(3, 9)].into() } };
+        assert_eq!(crate::meta::encode(&report), [1, 2, 7, 5, 1, 3, 9]);
+    }
+
+    #[test]
     fn only_force_cancels_behind_the_window() {
         for (state, tenant, is_forced, at_ms, expected) in [
             (Hidden, "t", false, 20, Ok(())),
@@ -265,6 +346,22 @@ mod tests {
             table.advance(1, Processed);
             assert_eq!(table.requests[0].state == Cancelled, expected.is_ok());
         }
+    }
+
+    #[test]
+    fn requests_for_traces_need_level_3_and_four_of_the_longest_fit() {
+        let ids = (0..DeleteTraces::IDS_MAX as u128).map(u128::to_be_bytes).collect();
+        let traces = DeleteTraces { ids, spans: u64::MAX, query_hash: Some("f".repeat(64)) };
+        let change = |id| LineDeleteChange::Request(LineDelete { query: traces.text(), ..request(id, "t", 0) });
+        let mut state = MetaState { level: Level::SECOND, ..MetaState::default() };
+        assert!(matches!(state.change_line_deletes(change(0)), Err(Refusal::NeedsLevel { level: 3 })));
+        state.level = Level::THIRD;
+        assert!((0..4).all(|id| state.change_line_deletes(change(id)).is_ok()));
+        assert!(matches!(state.change_line_deletes(change(4)), Err(Refusal::LineDeletesFull { .. })));
+        assert_eq!(state.line_deletes.get(3).unwrap().traces(), Some(traces));
+        let table = Arc::make_mut(&mut state.line_deletes);
+        [(1, Hidden), (2, Hidden), (2, removing([1]))].into_iter().for_each(|(id, to)| table.advance(id, to));
+        assert_eq!(table.removed_traces().map(|delete| delete.id).collect::<Vec<_>>(), [2]);
     }
 
     #[test]

@@ -100,6 +100,7 @@ impl MetaState {
         places.raise(self.places.horizon_ns);
         (self.places, self.deletes, self.demotions) = (places, deletes, demotions);
         (self.rules, self.line_deletes, self.views) = (rules, line_deletes, views);
+        Arc::make_mut(&mut self.line_deletes).restart_wipes();
         let mut access_mode = 0;
         if let (Some(own), Some(restored)) = (&mut self.settings, settings) {
             access_mode = restored.rows.get(None, Setting::AccessMode);

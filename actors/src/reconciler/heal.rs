@@ -284,7 +284,14 @@ impl Reconciler {
         let config = &self.context.config;
         let has_aside = state.aside.values().any(|aside| aside.node == self.context.node_id());
         if !has_aside && !state.shards.values().any(lacks_two) {
-            self.context.healing.sweep(unix_ms(), config.quarantine_keep_ms, config.quarantine_bytes_max);
+            // Files may have deleted traces. They go early only if other nodes have their shard.
+            let is_wiping = !state.wipes_of(self.context.node_id()).is_empty();
+            let keep_ms = |record: &Record| {
+                let shard = record.shard.and_then(|shard| state.shards.get(&shard));
+                let is_replicated = shard.is_some_and(|shard| shard.replicas.len() > 1 && shard.leaving.is_empty());
+                if is_wiping && is_replicated { 0 } else { config.quarantine_keep_ms }
+            };
+            self.context.healing.sweep(unix_ms(), keep_ms, config.quarantine_bytes_max);
         }
     }
 }

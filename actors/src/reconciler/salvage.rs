@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::{info, warn};
+use trine_store::limits::LineTombstone;
 use trine_store::shard::{ShardConfig, ShardState, remove_dir};
 
 use crate::context::NodeContext;
@@ -21,13 +22,13 @@ use crate::error::PeerError;
 use crate::host::device::WalDevice;
 use crate::ingest::router::Router;
 use crate::integrity::ledger::NodeLedger;
-use crate::meta::{Aside, Command, NodeRecord, decode, encode};
+use crate::meta::{Aside, Command, LineDeletes, NodeRecord, decode, encode};
 use crate::rpc::proto;
 use crate::shard::directory;
 use crate::shard::retired_replica::{other, replay};
 
 /// Directory of the work, in the data directory.
-const WORK_DIR: &str = "salvage";
+pub(crate) const WORK_DIR: &str = "salvage";
 /// Parts on their way at a time. Few, because the writes of clients come first.
 const PARTS_AT_ONCE: usize = 4;
 /// Tries of one part, and the pause between them. After them, the replica begins again later.
@@ -161,13 +162,14 @@ async fn for_each_part<F: Future<Output = io::Result<()>>>(
     let device = WalDevice(context.wal().ok_or_else(|| io::Error::other("the log is not open"))?.clone());
     let data_dir = context.config.data_dir.clone();
     let config = ShardConfig { objects: Some(context.cold.clone()), ..ShardConfig::default() };
+    let deletes = context.meta().line_deletes.clone();
     let (parts, read) = mpsc::channel(PARTS_AT_ONCE);
     let reading = tokio::task::spawn_blocking(move || {
         let work = data_dir.join(WORK_DIR).join(replica.to_string());
         let mut send =
             |part: Vec<u8>| parts.blocking_send(Bytes::from(part)).map_err(|_| io::Error::other("cancelled"));
         remove_dir(&work).map_err(other)?;
-        let done = read_parts(&data_dir, (replica, aside), (&device, config), work.clone(), &mut send);
+        let done = read_parts(&data_dir, (replica, aside), (&device, config), work.clone(), &deletes, &mut send);
         remove_dir(&work).map_err(other).and(done)
     });
     let write = &write;
@@ -192,6 +194,7 @@ fn read_parts(
     (replica, aside): (u64, Aside),
     (device, config): (&WalDevice, ShardConfig),
     work: PathBuf,
+    deletes: &LineDeletes,
     send: &mut dyn FnMut(Vec<u8>) -> io::Result<()>,
 ) -> io::Result<()> {
     let dir = directory(data_dir, aside.shard, replica);
@@ -207,6 +210,10 @@ fn read_parts(
     manifest.blocks.retain(|block| block.made_at > aside.known_index);
     // A split in this log may never have reached the cluster, so the facts of both halves count.
     manifest.limits.share = None;
+    // The replica may have missed these requests, and would bring their traces back.
+    for delete in deletes.removed_traces() {
+        manifest.limits.lines.tombstones.put(LineTombstone { delete, removes_at: Some(index) });
+    }
     let (blocks, damaged) = config.opener().open(&work, &manifest.blocks).map_err(other)?;
     let view = ShardState::new(aside.shard, config, Some((manifest, blocks))).view().without_lost();
     view.for_each_part(trine_query::logql::local::line_test, send)?;

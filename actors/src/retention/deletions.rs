@@ -193,8 +193,11 @@ pub(crate) async fn answer_delete(
     let meta = context.meta();
     let led = led.filter(|h| meta.shards.get(&h.shard).is_some_and(|record| record.knows(h.replica)));
     // A shard reaches the cluster's level a moment after the metadata.
-    let (able, behind): (Vec<_>, Vec<_>) = led.partition(|h| lines.is_none() || h.observed().level() >= Level::SECOND);
-    reply.errors.extend(behind.iter().map(|h| format!("shard {}: its feature level is still 1", h.shard)));
+    let level = lines.as_ref().map_or(Level::FIRST, LinesStep::level);
+    let (able, behind): (Vec<_>, Vec<_>) = led.partition(|h| h.observed().level() >= level);
+    reply.errors.extend(
+        behind.iter().map(|h| format!("shard {}: its feature level is still below {}", h.shard, level.number())),
+    );
     // A removal is asked for again and again until it is done. One entry is enough.
     let removes = |h: &&ShardHandle| {
         let step = lines.as_ref().filter(|step| step.step == DeleteStep::Remove);

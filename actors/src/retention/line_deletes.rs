@@ -1,8 +1,8 @@
-//! Brings the shards to the state that the metadata has for each request to delete log lines.
+//! Brings the shards to the state that the metadata has for each request to delete log lines or traces.
 //!
 //! The node that takes a request or a cancellation does the first step, so that its answer can wait for it. The metadata's
 //! leader does the others, and those that such a node has left.
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use futures::{StreamExt, stream};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_store::limits::{DeleteStep, LinesStep};
+use trine_store::model::Signal;
 
 use crate::context::NodeContext;
 use crate::error::chain;
@@ -68,6 +69,9 @@ pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), N
             to(LineDeleteState::Removing { left: all() })
         }
         LineDeleteState::Removing { left } => match apply(context, request, DeleteStep::Remove, left.clone()).await? {
+            still if still.is_empty() && request.signal() == Signal::Traces => {
+                to(LineDeleteState::Wiping { wiped: BTreeMap::new() })
+            }
             still if still.is_empty() => {
                 info!(id, tenant = request.tenant, "the lines of a delete request are removed from all blocks");
                 to(LineDeleteState::Processed)
@@ -75,6 +79,13 @@ pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), N
             still if still == *left => return Ok(()),
             still => to(LineDeleteState::Removing { left: still }),
         },
+        LineDeleteState::Wiping { .. } => {
+            if meta.nodes.keys().any(|node| meta.awaits_wipe(request, *node)) {
+                return Ok(());
+            }
+            info!(id, tenant = request.tenant, "the traces of a delete request are erased from all nodes");
+            to(LineDeleteState::Processed)
+        }
         LineDeleteState::Processed => return Ok(()),
         LineDeleteState::Cancelled => {
             apply(context, request, DeleteStep::Cancel, all()).await?;

@@ -25,7 +25,7 @@ use super::awaited::Awaited;
 use super::load::Load;
 
 /// Directory of what is being fetched, in a replica's directory.
-const INCOMING_DIR: &str = "incoming";
+pub(super) const INCOMING_DIR: &str = "incoming";
 /// A source that gives nothing new so many times in a row is given up.
 const TRIES_WITHOUT_PROGRESS: u32 = 8;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

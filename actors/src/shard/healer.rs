@@ -30,7 +30,7 @@ pub(super) const COMPLAINTS_QUEUED: usize = 1024;
 /// Interval at which the repair of a block is retried.
 const RETRY: Duration = Duration::from_secs(5);
 /// Directory of copies that are not installed yet, in the replica's directory.
-const COPIES_DIR: &str = "healing";
+pub(super) const COPIES_DIR: &str = "healing";
 
 /// Report that a block needs healing.
 #[derive(Debug)]

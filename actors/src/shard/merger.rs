@@ -301,7 +301,12 @@ impl ShardActor {
 
     /// Keeps a retired file's name for a repair that is about to write it.
     pub(super) fn unretire(&mut self, file: &str) {
-        self.retired.retain(|retired| retired.file != file);
+        self.unretire_all(|retired| retired == file);
+    }
+
+    /// Leaves the retired files that pass a test to the caller.
+    pub(super) fn unretire_all(&mut self, is_taken: impl Fn(&str) -> bool) {
+        self.retired.retain(|retired| !is_taken(&retired.file));
         self.publish_retired();
     }
 

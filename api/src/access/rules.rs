@@ -60,6 +60,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/trine/v1/alerting", R::Rules, F::Admin),
         ("/trine/v1/silences*", R::Rules, F::Admin),
         ("/trine/v1/views*", R::Rules, F::Admin),
+        ("/trine/v1/deletions*", R::Delete, F::Admin),
         ("/metrics", R::AllTenants, F::RemoteWrite),
         ("/admin/v1/*", R::Admin, F::Admin),
         ("/-/*", R::Admin, F::RemoteWrite),

@@ -1,10 +1,14 @@
-//! Deletions, for the APIs of Prometheus and Loki.
+//! Deletions, for the APIs of Prometheus, Loki and Trine.
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
+use trine_protocol::deletions::{Copies, ListedDeletion};
 use trine_store::index::Matcher;
+use trine_store::model::Signal;
 
 use super::{NotChanged, WriteError};
 
-/// Deletes samples and log lines.
+/// Deletes samples, log lines and traces.
 #[async_trait]
 pub trait Deletions: Send + Sync + 'static {
     /// Deletes the tenant's samples within a time range (ms, inclusive) from all series that satisfy all matchers. Returns once
@@ -19,11 +23,30 @@ pub trait Deletions: Send + Sync + 'static {
     /// Returns the tenant's requests to delete log lines, oldest first.
     async fn line_deletes(&self, tenant: &str) -> Vec<DeleteRequest>;
 
-    /// Takes such a request back. Only `is_forced` does that behind the cancel window.
+    /// Deletes whole traces, and keeps only a hash of the query. Returns the id of the request once no query sees them.
+    async fn delete_traces(&self, tenant: &str, found: FoundTraces, query: Option<&str>) -> Result<u64, NotChanged>;
+
+    /// Returns the tenant's requests to delete log lines or traces, oldest first.
+    fn requests(&self, tenant: &str) -> Vec<ListedDeletion>;
+
+    /// Returns the end of a request's cancel window in Unix ms, and the copies of its data. Without an id, the answer is
+    /// for a request that is made now.
+    async fn outlook(&self, tenant: &str, signal: Signal, id: Option<u64>) -> (Option<u64>, Copies);
+
+    /// Takes a request for log lines or traces back. Only `is_forced` does that behind the cancel window.
     async fn cancel_line_delete(&self, tenant: &str, id: u64, is_forced: bool) -> Result<(), NotChanged>;
 
     /// Returns once no block has deleted samples any more.
     async fn clean_tombstones(&self) -> Result<(), WriteError>;
+}
+
+/// Stored traces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FoundTraces {
+    pub ids: BTreeSet<[u8; 16]>,
+    pub spans: u64,
+    /// Earliest and latest start of their spans, in Unix ns.
+    pub range_ns: (i64, i64),
 }
 
 /// A request to delete log lines. Times are Unix times.

@@ -10,9 +10,10 @@ use trine_protocol::admin::{
     FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest,
     TokenSecret,
 };
+use trine_protocol::deletions::{Copies, ListedDeletion};
 use trine_store::index::Matcher;
 use trine_store::model::signal::key_hash;
-use trine_store::model::{Demotion, LabelOfMetric, Labels, Spread, Spreads};
+use trine_store::model::{Demotion, LabelOfMetric, Labels, Signal, Spread, Spreads};
 
 use super::{Cluster, Deletion, SHARDS};
 use crate::admin::Admin;
@@ -30,7 +31,7 @@ use crate::admin::settings::SettingsAdmin;
 use crate::admin::spread::SpreadAdmin;
 use crate::admin::tier::{TierAdmin, TierOrder};
 use crate::admin::upgrade::UpgradeAdmin;
-use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, NotChanged, WriteError};
+use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, FoundTraces, NotChanged, WriteError};
 
 impl Admin for Cluster {}
 
@@ -138,6 +139,19 @@ impl Deletions for Cluster {
 
     async fn line_deletes(&self, _: &str) -> Vec<DeleteRequest> {
         Vec::new()
+    }
+
+    async fn delete_traces(&self, _: &str, found: FoundTraces, _: Option<&str>) -> Result<u64, NotChanged> {
+        self.deleted_traces.lock().unwrap().push(found);
+        Ok(1)
+    }
+
+    fn requests(&self, _: &str) -> Vec<ListedDeletion> {
+        Vec::new()
+    }
+
+    async fn outlook(&self, _: &str, _: Signal, _: Option<u64>) -> (Option<u64>, Copies) {
+        (None, Copies::default())
     }
 
     async fn cancel_line_delete(&self, _: &str, _: u64, _: bool) -> Result<(), NotChanged> {

@@ -1,6 +1,7 @@
 //! `/loki/api/v1/delete`: requests to delete log lines, their list, and their cancellation.
 use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
+use trine_protocol::deletions::{id_of, id_text};
 use trine_query::go::duration;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::local::check_deletion;
@@ -59,7 +60,7 @@ pub(super) async fn request(call: Call) -> Outcome {
 }
 
 /// Narrows a checked query, so that it finds no stream of the audit trail. Shards of every release obey such a request.
-fn without_audit_trail(query: &str) -> Result<String, ApiError> {
+pub(crate) fn without_audit_trail(query: &str) -> Result<String, ApiError> {
     let Ok(Expr::Log(mut log)) = parse(query) else { return Err(bad("invalid query expression")) };
     if log.matchers.contains(&Matcher::equal("source", AUDIT_SOURCE)) {
         let reason = "the audit trail cannot be deleted; it expires by access.audit_retention_s of the nodes";
@@ -84,15 +85,10 @@ pub(super) async fn list(call: Call) -> Outcome {
 
 /// Answers once queries see the lines again.
 pub(super) async fn cancel(call: Call) -> Outcome {
-    let text = call.params.get("request_id").unwrap_or_default();
-    let id = u64::from_str_radix(text, 16).ok().filter(|id| id_text(*id) == text);
+    let id = call.params.get("request_id").and_then(id_of);
     let id = id.ok_or_else(|| ApiError::NotFound("could not find delete request with given id".to_owned()))?;
     call.api.deletions().cancel_line_delete(&call.tenant, id, call.params.get("force") == Some("true")).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
-}
-
-fn id_text(id: u64) -> String {
-    format!("{id:016x}")
 }
 
 fn row(request: &DeleteRequest) -> Value {

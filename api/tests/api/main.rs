@@ -9,6 +9,7 @@ mod client;
 mod cloud_prefix;
 mod completeness;
 mod delete;
+mod deletions;
 mod demotion;
 mod good_data;
 mod headers;

@@ -1,4 +1,4 @@
-//! Requests about rules, silences and targets to a node.
+//! Requests about rules, silences, targets and deletions to a node.
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 
 use crate::client::Client;
@@ -36,7 +36,7 @@ impl Node {
     }
 
     /// Sends a request, and returns the text of the answer. `None` stands for 404.
-    pub(super) async fn find(&self, request: RequestBuilder) -> Result<Option<String>, Error> {
+    pub(crate) async fn find(&self, request: RequestBuilder) -> Result<Option<String>, Error> {
         let reply = request.send().await.map_err(|error| self.unreachable(&error))?;
         if reply.status() == StatusCode::NOT_FOUND {
             return Ok(None);
@@ -61,7 +61,7 @@ impl Node {
         reply.json().await.map_err(|error| self.unexpected(error))
     }
 
-    pub(super) fn unexpected(&self, error: impl std::fmt::Display) -> Error {
+    pub(crate) fn unexpected(&self, error: impl std::fmt::Display) -> Error {
         Error::Rules(format!("{} gave an unexpected answer: {error}", self.client.url))
     }
 

@@ -63,7 +63,7 @@ pub struct AdminLaterDeletion {
     pub id: String,
     /// Time of the request, in Unix ms.
     pub time_ms: u64,
-    /// `metrics` or `logs`.
+    /// `metrics`, `logs` or `traces`.
     pub signal: String,
     pub tenant: String,
     pub query: String,

@@ -12,7 +12,7 @@ use super::scalar;
 use super::validate::validate;
 use crate::error::Result;
 use crate::fragment::Language;
-use crate::fragment::filter::{Filter, ONLY_EQUALITY, may_have_filter};
+use crate::fragment::filter::{Filter, ONLY_EQUALITY, may_have_filter, not_allowed};
 use crate::fragment::set::Sets;
 
 /// Takes a filter, whether it is negated, and its comparison.
@@ -45,6 +45,11 @@ pub(crate) fn check_inner(filter: &Filter) -> Result<()> {
 
 pub(crate) fn of_text(query: &str) -> Result<Vec<Filter>> {
     if may_have_filter(query) { parse(query)?.filters() } else { Ok(Vec::new()) }
+}
+
+/// Fails if a query has a filter, which a `place` such as "a deletion" does not allow.
+pub fn refuse_filters(query: &str, place: &str) -> Result<()> {
+    parse(query)?.filters()?.first().map_or(Ok(()), |filter| Err(not_allowed(filter.language, place)))
 }
 
 impl Query {

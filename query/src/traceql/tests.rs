@@ -1,5 +1,6 @@
 //! Tests that need more than one module.
 mod corpus;
+mod deleted;
 mod evaluate;
 mod generate;
 mod metrics;

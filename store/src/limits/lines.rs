@@ -1,16 +1,19 @@
-//! Requests to delete log lines. A shard hides the lines first. Compactions remove them once nobody can cancel the request.
+//! Requests to delete log lines or traces. A shard hides them first. Compactions remove them once nobody can cancel the request.
 use std::sync::Arc;
 
 use super::tenant;
+use super::traces::DeleteTraces;
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::level::Level;
+use crate::model::Signal;
 
-/// The lines of one tenant that a log query finds within a time range.
+/// The lines of one tenant that a log query finds within a time range, or some of its traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteLines {
     /// Names the request in all its steps.
     pub id: u64,
     pub tenant: Box<str>,
-    /// LogQL, which only the crates above read.
+    /// LogQL, which only the crates above read, or [`DeleteTraces::text`].
     pub query: Box<str>,
     /// Both inclusive.
     pub min_ns: i64,
@@ -18,6 +21,15 @@ pub struct DeleteLines {
 }
 
 impl DeleteLines {
+    pub fn signal(&self) -> Signal {
+        if DeleteTraces::is_text(&self.query) { Signal::Traces } else { Signal::Logs }
+    }
+
+    /// Whether a row of this time may be deleted. For traces the range only chooses blocks.
+    pub(crate) fn covers(&self, time_ns: i64) -> bool {
+        self.overlaps((time_ns, time_ns)) || self.signal() == Signal::Traces
+    }
+
     /// Whether lines between these times, both inclusive, may be among the deleted ones.
     pub fn overlaps(&self, (first_ns, last_ns): (i64, i64)) -> bool {
         self.min_ns <= last_ns && self.max_ns >= first_ns
@@ -33,7 +45,11 @@ impl DeleteLines {
     }
 
     fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
-        let (id, tenant, query) = (r.uvarint("delete request")?, tenant(r)?.into(), r.str("delete query")?.into());
+        let (id, tenant) = (r.uvarint("delete request")?, tenant(r)?.into());
+        let (at, query) = (r.position(), Box::<str>::from(r.str("delete query")?));
+        if DeleteTraces::is_text(&query) && DeleteTraces::parse(&query).is_none() {
+            return Err(Error::Invalid { what: "traces to delete", at });
+        }
         Ok(Self { id, tenant, query, min_ns: r.u64("least time")? as i64, max_ns: r.u64("greatest time")? as i64 })
     }
 }
@@ -58,6 +74,15 @@ pub struct LinesStep {
 }
 
 impl LinesStep {
+    /// The level that a shard needs for it. A cancellation reads only the id.
+    pub fn level(&self) -> Level {
+        if self.delete.signal() == Signal::Traces && self.step != DeleteStep::Cancel {
+            Level::THIRD
+        } else {
+            Level::SECOND
+        }
+    }
+
     /// `step(u8) delete`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.step as u8);

@@ -1,4 +1,4 @@
-//! Log lines that a compaction leaves out besides those before their tenant's cut-off: deleted lines, and lines of streams
+//! Rows that a compaction leaves out besides those before their tenant's cut-off: deleted lines and traces, and lines of streams
 //! with a shorter retention.
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::piece::Source;
 use super::row::Row;
 use super::stream::{StreamRef, address};
 use super::write::scan_everything;
-use crate::limits::{DeleteLines, StreamAges};
+use crate::limits::{DeleteLines, DeleteTraces, StreamAges};
 use crate::model::{Labels, Signal};
 use crate::slots::Share;
 
@@ -27,7 +27,26 @@ pub trait LineTest {
 /// Makes the test of a query.
 pub type CompileLineTest = fn(&str) -> io::Result<Box<dyn LineTest>>;
 
-/// The lines to leave out.
+impl LineTest for DeleteTraces {
+    /// Only streams of log lines have labels.
+    fn has_stream(&self, _: &Labels) -> bool {
+        false
+    }
+
+    fn has_line(&mut self, row: Row<'_>) -> io::Result<bool> {
+        Ok(self.ids.contains(&row.trace_id()?))
+    }
+}
+
+/// Makes the test of a request of either signal.
+pub(crate) fn test_of(delete: &DeleteLines, compile: CompileLineTest) -> io::Result<Box<dyn LineTest>> {
+    match DeleteTraces::parse(&delete.query) {
+        Some(traces) => Ok(Box::new(traces)),
+        None => compile(&delete.query),
+    }
+}
+
+/// The rows to leave out.
 #[derive(Default)]
 pub struct Removal {
     pub deletions: Vec<Deletion>,
@@ -36,7 +55,7 @@ pub struct Removal {
     pub share: Option<Arc<Share>>,
 }
 
-/// A request to delete lines, as one compaction carries it out.
+/// A request to delete, as one compaction of its signal carries it out.
 pub struct Deletion {
     pub delete: DeleteLines,
     pub test: Box<dyn LineTest>,
@@ -79,10 +98,11 @@ impl<'r> Judge<'r> {
                 continue;
             }
             for stream in (0..source.streams.len()).filter_map(|at| source.streams.get(StreamRef(at))) {
-                let Some(labels) = stream.labels() else { continue };
-                let deletions =
-                    concerned.iter().filter(|(_, d)| d.test.has_stream(labels)).map(|(at, _)| *at).collect();
-                let threat = Threat { cutoff_ns: cutoffs.as_ref().map_or(i64::MIN, |all| all.of(labels)), deletions };
+                let labels = stream.labels();
+                let selects = |d: &Deletion| labels.is_none_or(|labels| d.test.has_stream(labels));
+                let deletions = concerned.iter().filter(|(_, d)| selects(d)).map(|(at, _)| *at).collect();
+                let cutoff_ns = cutoffs.as_ref().zip(labels).map_or(i64::MIN, |(all, labels)| all.of(labels));
+                let threat = Threat { cutoff_ns, deletions };
                 if threat.cutoff_ns > i64::MIN || !threat.deletions.is_empty() {
                     streams.insert(address(stream), threat);
                 }
@@ -112,7 +132,7 @@ impl<'r> Judge<'r> {
         for at in &threat.deletions {
             let Deletion { delete, test, .. } = &mut self.deletions[*at];
             let failed = |source| Error::Read { region: "line to delete", at: 0, source };
-            if delete.overlaps((time_ns, time_ns)) && test.has_line(row).map_err(failed)? {
+            if delete.covers(time_ns) && test.has_line(row).map_err(failed)? {
                 self.deleted += 1;
                 return Ok(false);
             }
@@ -120,19 +140,19 @@ impl<'r> Judge<'r> {
         Ok(true)
     }
 
-    /// Keys of the streams that keep a line from `cutoff_ns` on. `None` if the judge removes nothing. The labels of the other
+    /// Keys of the streams that keep a row from `cutoff_ns` on. `None` if the judge removes nothing. The keys of the other
     /// streams must not be written again, because they may be the secret that was deleted.
     pub(super) fn survivors(
         &mut self,
         (tenant, cutoff_ns): (&str, i64),
-        version: Version,
+        (signal, version): (Signal, Version),
         sources: &[Source],
         progress: &mut dyn FnMut(u64) -> io::Result<()>,
     ) -> io::Result<Option<HashSet<Vec<u8>>>> {
         if self.streams.is_empty() {
             return Ok(None);
         }
-        let mut scan = scan_everything(Signal::Logs, version, tenant, cutoff_ns, sources.to_vec())?;
+        let mut scan = scan_everything(signal, version, tenant, cutoff_ns, sources.to_vec())?;
         let mut keys = HashSet::new();
         while let Some(batch) = scan.next_batch()? {
             progress(0)?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use super::needles::Needles;
 use super::stream::StreamInfo;
 use crate::index::Matcher;
+use crate::limits::TraceIds;
 use crate::memory::Account;
 use crate::model::{Scope, intrinsic};
 use crate::slots::Share;
@@ -97,6 +98,8 @@ pub struct RowScan {
     pub expired_ns: i64,
     /// Rows of older blocks may belong to other shards, and chunks leave them out. A [`super::RowsView`] sets it.
     pub share: Option<Arc<Share>>,
+    /// Deleted traces, which chunks of spans leave out. A [`super::RowsView`] sets it.
+    pub hidden_traces: Option<TraceIds>,
     /// Rows a batch at most.
     pub batch_rows_max: usize,
     /// Charged for what the scan holds open.
@@ -117,6 +120,7 @@ impl RowScan {
             conditions: Vec::new(),
             expired_ns: i64::MIN,
             share: None,
+            hidden_traces: None,
             batch_rows_max: 1024,
             memory: Account::unbounded(),
         }

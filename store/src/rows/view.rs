@@ -21,7 +21,7 @@ use super::slices::{self, Extent, Slice};
 use super::spans::{SpanChunks, SpanSource, TraceScan, lookup};
 use super::stream::StreamInfo;
 use crate::block_cache::BlockCache;
-use crate::limits::{Cutoffs, HiddenLines};
+use crate::limits::{Cutoffs, HiddenLines, HiddenTraces, LineTombstone, LineTombstones};
 use crate::memory::Account;
 use crate::model::{Scope, Signal, Value, ValueType, slot_of_trace};
 use crate::slots::Share;
@@ -38,6 +38,8 @@ pub struct RowsView {
     pub cutoffs: Arc<Cutoffs>,
     /// Log lines that the reader must leave out itself, because only it knows the query language.
     pub hidden: HiddenLines,
+    /// Deleted traces. Chunks and lookups leave them out. Scans and lists of names and values do not.
+    pub hidden_traces: HiddenTraces,
     /// Slots of a shard that was split. Chunks and lookups of traces leave out the rows of other shards. Lists of names and
     /// values do not, because an answer has each of these once.
     pub share: Option<Arc<Share>>,
@@ -65,10 +67,25 @@ impl RowsView {
             blocks: Vec::new(),
             cutoffs: Arc::default(),
             hidden: HiddenLines::default(),
+            hidden_traces: HiddenTraces::default(),
             share: None,
             cache: None,
             arrivals: Arc::default(),
         }
+    }
+
+    /// Hides the traces of these requests, and no others.
+    pub fn hide_traces(&mut self, tombstones: &LineTombstones) {
+        if self.hidden.tombstones != *tombstones {
+            self.hidden.tombstones = tombstones.clone();
+            self.hidden_traces = HiddenTraces::default();
+            tombstones.iter().for_each(|t| self.hidden_traces.add(&t.delete.tenant, &t.delete.query));
+        }
+    }
+
+    /// The open requests to delete rows of this signal and a tenant.
+    pub fn tombstones<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a LineTombstone> {
+        self.hidden.tombstones.iter().filter(move |t| *t.delete.tenant == *tenant && t.delete.signal() == self.signal)
     }
 
     /// Tenants with rows, sorted. Those of a block in quarantine are not known.
@@ -142,7 +159,8 @@ impl RowsView {
     /// The same for some traces, by id. That costs less than one after the other, because traces of a time are stored together.
     pub fn traces_by_id(&self, tenant: &str, ids: &BTreeSet<[u8; 16]>, memory: &Account) -> Result<Vec<TraceRows>> {
         let is_own = |id: &&[u8; 16]| self.shared().is_none_or(|share| share.keeps(0, slot_of_trace(tenant, id)));
-        let ids = ids.iter().filter(is_own).copied().collect();
+        let is_shown = |id: &[u8; 16]| self.hidden_traces.of(tenant).is_none_or(|hidden| !hidden.contains(id));
+        let ids = ids.iter().filter(is_own).copied().filter(is_shown).collect();
         let sections = self.sections(&RowScan::charged(tenant, ALL_TIMES, memory), ALL_TIMES)?;
         lookup(
             (sections, self.in_heads(tenant).map(SpanSource::from)),
@@ -226,7 +244,13 @@ impl RowsView {
 
     fn unexpired(&self, scan: &RowScan) -> RowScan {
         let expired_ns = self.cutoffs.of(&scan.tenant);
-        RowScan { expired_ns, share: self.shared().cloned(), min_ns: scan.min_ns.max(expired_ns), ..scan.clone() }
+        RowScan {
+            expired_ns,
+            share: self.shared().cloned(),
+            hidden_traces: self.hidden_traces.of(&scan.tenant).cloned(),
+            min_ns: scan.min_ns.max(expired_ns),
+            ..scan.clone()
+        }
     }
 
     fn reading(&self, memory: &Account) -> Arc<Reading> {

@@ -36,7 +36,7 @@ pub struct Compaction {
     pub request: CompactRequest,
     /// As they were at its position: what is older is left out.
     pub cutoffs: Arc<Cutoffs>,
-    /// The same for log lines that are deleted, or expired by a rule for their stream.
+    /// The same for deleted lines or traces, and for lines that a rule for their stream has expired.
     pub lines: HiddenLines,
     /// The same for facts of other shards.
     pub share: Option<Arc<Share>>,
@@ -297,7 +297,7 @@ impl CompactJob {
             let concerned = self.inputs.iter().filter(|input| input.has_lines_of(tombstone));
             let blocks: Vec<String> = concerned.map(|input| input.file.clone()).collect();
             if !blocks.is_empty() {
-                let (delete, test) = (tombstone.delete.clone(), (self.line_tests)(&tombstone.delete.query)?);
+                let (delete, test) = (tombstone.delete.clone(), rows::test_of(&tombstone.delete, self.line_tests)?);
                 removal.deletions.push(rows::Deletion { delete, test, blocks });
             }
         }
@@ -409,11 +409,11 @@ impl Manifest {
         let Self { blocks, limits, .. } = self;
         limits.tombstones.retain(|t| blocks.iter().any(|b| b.is_concerned_by(t)));
         // An earlier compaction may still make a block in the request's range, which other replicas have already.
-        let may_come = |index: u64| pending.iter().any(|c| c.request.signal == Signal::Logs && c.index < index);
-        limits
-            .lines
-            .tombstones
-            .retain(|t| t.removes_at.is_none_or(may_come) || blocks.iter().any(|b| b.has_lines_of(t)));
+        let may_come = |t: &LineTombstone| {
+            t.removes_at
+                .is_none_or(|index| pending.iter().any(|c| c.request.signal == t.delete.signal() && c.index < index))
+        };
+        limits.lines.tombstones.retain(|t| may_come(t) || blocks.iter().any(|b| b.has_lines_of(t)));
     }
 }
 
@@ -427,9 +427,9 @@ impl BlockEntry {
             && self.max_time >= delete.min_ms
     }
 
-    /// Whether it may still have lines that a compaction is to remove.
+    /// Whether it may still have lines or spans that a compaction is to remove.
     pub fn has_lines_of(&self, tombstone: &LineTombstone) -> bool {
-        self.signal == Signal::Logs
+        self.signal == tombstone.delete.signal()
             && tombstone.removes_at.is_some_and(|index| self.made_at <= index)
             && tombstone.delete.overlaps((self.min_time, self.max_time))
     }

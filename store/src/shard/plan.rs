@@ -1,7 +1,7 @@
 //! Which blocks of a shard to compact next: pure, over the manifest.
 //!
 //! A block belongs to the time window in which its newest fact lies. Once a window is over, its blocks become one; then the
-//! windows of the next length follow. Blocks that have expired go at once, and those with deleted log lines come next. Those
+//! windows of the next length follow. Blocks that have expired go at once, and those with deleted lines or traces come next. Those
 //! with deleted samples, or of which most has expired, are rewritten when nothing else is to be done.
 //! Blocks from before a split are rewritten, too, so that each half keeps only its own facts.
 //! Cold blocks are never merged, and a split leaves them alone.

@@ -7,7 +7,7 @@ use crate::limits::DeleteLines;
 use crate::memory::Account;
 use crate::model::key_hash;
 use crate::part::{MetricsPartBuilder, PART_BODY_BYTES_TARGET, RowsPartBuilder, SampleKind};
-use crate::rows::{CompileLineTest, LineTest, Row, RowScan, RowsView};
+use crate::rows::{CompileLineTest, LineTest, Row, RowScan, RowsView, test_of};
 use crate::shard::ShardView;
 use crate::tsdb::{MetricsView, Series, TextSet};
 
@@ -20,7 +20,7 @@ const BLOB_KINDS: [SampleKind; 4] =
 type Sink<'s> = dyn FnMut(Vec<u8>) -> io::Result<()> + 's;
 
 impl ShardView {
-    /// Gives `sink` every fact that the view shows, part by part. An error of it ends the work. Lines whose deletion can still
+    /// Gives `sink` every fact that the view shows, part by part. An error of it ends the work. Rows whose deletion can still
     /// be cancelled count, too.
     pub fn for_each_part(&self, line_tests: CompileLineTest, sink: &mut Sink<'_>) -> io::Result<()> {
         for tenant in self.metrics.tenants().map_err(io::Error::other)? {
@@ -94,8 +94,8 @@ impl Samples<'_, '_> {
 
 fn is_deleted(row: Row<'_>, deletions: &mut [(&DeleteLines, Box<dyn LineTest>)]) -> io::Result<bool> {
     for (delete, test) in deletions {
-        let is_selected = row.stream().labels().is_some_and(|labels| test.has_stream(labels));
-        if is_selected && delete.overlaps((row.time_ns(), row.time_ns())) && test.has_line(row)? {
+        let is_selected = row.stream().labels().is_none_or(|labels| test.has_stream(labels));
+        if is_selected && delete.covers(row.time_ns()) && test.has_line(row)? {
             return Ok(true);
         }
     }
@@ -103,9 +103,9 @@ fn is_deleted(row: Row<'_>, deletions: &mut [(&DeleteLines, Box<dyn LineTest>)])
 }
 
 fn rows(view: &RowsView, tenant: &str, line_tests: CompileLineTest, sink: &mut Sink<'_>) -> io::Result<()> {
-    let removing = view.hidden.tombstones.iter().filter(|t| t.removes_at.is_some() && *t.delete.tenant == *tenant);
+    let removing = view.tombstones(tenant).filter(|t| t.removes_at.is_some());
     let mut deletions =
-        removing.map(|t| Ok((&t.delete, line_tests(&t.delete.query)?))).collect::<io::Result<Vec<_>>>()?;
+        removing.map(|t| Ok((&t.delete, test_of(&t.delete, line_tests)?))).collect::<io::Result<Vec<_>>>()?;
     let new = || RowsPartBuilder::new(view.signal, tenant);
     let (mut builder, mut streams) = (new(), hashbrown::HashMap::<Vec<u8>, u32>::new());
     let slices = view.slices(&RowScan::new(tenant, i64::MIN, i64::MAX))?;

@@ -6,7 +6,7 @@ use crate::codec;
 use crate::entry::{Entry, EntryPart, NewDef, SealReason, Stamp};
 use crate::generator::Generator;
 use crate::level::Level;
-use crate::limits::{DeleteSeries, DeleteStep, HiddenLines, Limits, LineTombstone, LinesStep, Tombstone};
+use crate::limits::{DeleteSeries, DeleteStep, Limits, LineTombstone, LinesStep, Tombstone};
 use crate::model::{Signal, Slot, Spreads};
 use crate::objects::{ObjectChange, Objects};
 use crate::part::RowsBody;
@@ -188,9 +188,7 @@ impl ShardState {
             Entry::SealRows(signal) => Ok(self.freeze_rows(signal)),
             Entry::Compact(request) => {
                 let cutoffs = self.limits.cutoffs(request.signal).clone();
-                let mut lines =
-                    if request.signal == Signal::Logs { self.limits.lines.clone() } else { HiddenLines::default() };
-                lines.tombstones.retain(|tombstone| tombstone.removes_at.is_some());
+                let lines = self.limits.lines.to_remove(request.signal);
                 self.pending.push(Compaction {
                     index: position.index,
                     request,
@@ -224,7 +222,8 @@ impl ShardState {
             Entry::Register { change, seen } => {
                 Ok(Applied::Register(self.registers.change(position.index, change, seen)))
             }
-            Entry::DeleteLines(_) | Entry::AgeStreams(_) if self.level < Level::SECOND => Ok(Applied::Limited),
+            Entry::AgeStreams(_) if self.level < Level::SECOND => Ok(Applied::Limited),
+            Entry::DeleteLines(step) if self.level < step.level() => Ok(Applied::Limited),
             Entry::DeleteLines(step) => Ok(self.delete_lines(position.index, step)),
             Entry::AgeStreams(change) => {
                 self.limits.lines.ages.apply(change);
@@ -393,6 +392,7 @@ impl ShardState {
         self.logs_view.hidden = self.limits.lines.clone();
         self.logs_view.share = self.limits.share.clone();
         self.traces_view.share = self.limits.share.clone();
+        self.traces_view.hide_traces(&self.limits.lines.tombstones);
         self.traces_view.cutoffs = cutoffs(Signal::Traces);
         self.metrics_view.limits = Arc::new(Limits {
             cutoffs: cutoffs(Signal::Metrics),

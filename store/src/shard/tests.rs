@@ -277,4 +277,5 @@ mod lines;
 mod offers;
 mod registers;
 mod split;
+mod traces;
 mod versions;

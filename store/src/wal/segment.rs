@@ -62,13 +62,15 @@ impl Segment {
 pub(super) struct Spares {
     names: Vec<String>,
     next_id: u64,
+    /// Segments of earlier generations may have deleted data, and do not become spares.
+    pub(super) reusable_from: u64,
     /// Creates one more while the current segment fills, so that a rotation need not wait for its zeros.
     preparing: Option<JoinHandle<io::Result<String>>>,
 }
 
 impl Spares {
     pub(super) fn new(names: Vec<String>, next_id: u64) -> Self {
-        Self { names, next_id, preparing: None }
+        Self { names, next_id, reusable_from: 0, preparing: None }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -99,7 +101,8 @@ impl Spares {
     /// Takes the file of a segment that nobody needs out of the log, durably, so that it can be overwritten.
     pub(super) fn retire(&mut self, disk: &dyn Disk, config: &WalConfig, segment: &Segment) -> io::Result<()> {
         let name = segment_name(segment.generation);
-        if self.names.len() < config.spare_segments_max && segment.file.len() == config.segment_bytes {
+        let is_reusable = segment.generation >= self.reusable_from && segment.file.len() == config.segment_bytes;
+        if self.names.len() < config.spare_segments_max && is_reusable {
             let spare = spare_name(self.next_id);
             self.next_id += 1;
             disk.rename(&name, &spare)?;
@@ -113,6 +116,12 @@ impl Spares {
     /// Deletes all spares but one. Nothing is synced, because a spare that comes back does no harm.
     pub(super) fn trim(&mut self, disk: &dyn Disk) -> io::Result<()> {
         self.names.drain(self.names.len().min(1)..).try_for_each(|name| disk.remove(&name))
+    }
+
+    /// Replaces all spares by a blank one. The next rotation makes that durable.
+    pub(super) fn renew(&mut self, disk: &dyn Disk, blank: String, reusable_from: u64) -> io::Result<()> {
+        self.reusable_from = reusable_from;
+        std::mem::replace(&mut self.names, vec![blank]).iter().try_for_each(|name| disk.remove(name))
     }
 
     /// A file of at least `len` bytes under a spare's name. The only step of a rotation that needs room on the disk.
@@ -130,9 +139,14 @@ impl Spares {
             let file = disk.open(&name)?;
             return Ok((name, file));
         }
+        self.create(disk, len.max(config.segment_bytes).next_multiple_of(4096))
+    }
+
+    /// Creates a file of zeros under a spare's name.
+    pub(super) fn create(&mut self, disk: &dyn Disk, len: u64) -> io::Result<(String, Arc<dyn DiskFile>)> {
         let name = spare_name(self.next_id);
         self.next_id += 1;
-        let file = disk.create(&name, len.max(config.segment_bytes).next_multiple_of(4096))?;
+        let file = disk.create(&name, len)?;
         Ok((name, file))
     }
 }

@@ -13,6 +13,7 @@ use super::memdisk::MemDisk;
 use super::scan::{Found, Scanner};
 use super::*;
 
+mod erase;
 mod full;
 mod model;
 

@@ -24,6 +24,7 @@ pub(super) enum Change {
     Truncate { stream: u64, index: u64 },
     Purge { stream: u64, index: u64, mark: Bytes },
     Remove { stream: u64 },
+    Erase,
 }
 
 /// A queued operation. Without a change it only waits its turn: `result` is what it is told.
@@ -41,7 +42,7 @@ impl Op {
             Some(Change::Append { records, .. }) => records.iter().map(|r| record_bytes(r.len())).sum(),
             Some(Change::Mark { value, .. }) => record_bytes(value.len()),
             Some(Change::Purge { mark, .. }) => record_bytes(mark.len()),
-            Some(Change::Truncate { .. } | Change::Remove { .. }) | None => RECORD_HEADER_BYTES,
+            Some(Change::Truncate { .. } | Change::Remove { .. } | Change::Erase) | None => RECORD_HEADER_BYTES,
         };
         Self { change, result, done, bytes }
     }
@@ -265,13 +266,14 @@ impl Writer {
     fn encode(&mut self, op: Op) -> io::Result<()> {
         // Counted first, so that a failure below still tells everybody.
         self.batch.pending_bytes += op.bytes as u64;
-        let Op { change, result, done, .. } = op;
-        let encoded = change.map_or(Ok(()), |change| self.encode_change(change));
+        let Op { change, mut result, done, .. } = op;
+        let encoded = change.map_or(Ok(()), |change| self.encode_change(change, &mut result));
         self.batch.told.extend(done.map(|done| (done, result)));
         encoded
     }
 
-    fn encode_change(&mut self, change: Change) -> io::Result<()> {
+    /// A failure that leaves the log usable goes into `told`.
+    fn encode_change(&mut self, change: Change, told: &mut io::Result<()>) -> io::Result<()> {
         match change {
             Change::Append { stream, first_index, first_serial, records } => {
                 for ((payload, index), serial) in records.iter().zip(first_index..).zip(first_serial..) {
@@ -331,6 +333,13 @@ impl Writer {
                     chain
                 };
                 self.put(Kind::Remove, stream, chain, 0, &[]);
+            }
+            Change::Erase => {
+                self.flush()?;
+                match self.tail.spares.create(self.disk.as_ref(), self.shared.config.segment_bytes) {
+                    Ok((blank, _)) => self.erase(blank)?,
+                    Err(error) => *told = Err(error),
+                }
             }
         }
         self.emptied = true;
@@ -413,6 +422,13 @@ impl Writer {
         Ok(())
     }
 
+    /// Begins the next segment in a blank file. A reused one would keep old records behind its new ones.
+    fn erase(&mut self, blank: String) -> io::Result<()> {
+        self.tail.spares.renew(self.disk.as_ref(), blank, self.tail.segment.generation + 1)?;
+        self.shared.state().is_erasing = true;
+        self.rotate(0)
+    }
+
     /// Retires the oldest segments that no stream needs; every mark in them is in the newest segment's roster or after it.
     fn reclaim(&mut self) -> io::Result<()> {
         debug_assert!(self.batch.bytes.is_empty(), "what was dropped is synced");
@@ -434,6 +450,7 @@ impl Writer {
             self.shared.stats.spares.store(self.tail.spares.len() as u64, Relaxed);
             self.shared.stats.segments.fetch_sub(1, Relaxed);
         }
+        self.shared.state().is_erasing = needed < self.tail.spares.reusable_from;
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 use trine_store::codec::Reader;
 use trine_store::entry::{Stamp, encode_delete, encode_raise};
 use trine_store::index::Matcher;
-use trine_store::limits::DeleteSeries;
+use trine_store::limits::{DeleteSeries, DeleteTraces};
 
 use super::*;
 use crate::meta::{LineDelete, LineDeleteState, MetaState};
@@ -51,6 +51,24 @@ fn a_tail_keeps_its_bytes_and_shows_each_changed_one() {
         let mut damaged = kept.clone();
         damaged[at] ^= 0x20;
         assert!(Tail::decode(path, &damaged).is_err() && Tail::decode(path, &kept[..at]).is_err(), "{at}");
+    }
+}
+
+#[test]
+fn a_later_deletion_of_traces_is_repeated_unless_it_is_skipped() {
+    let (_root, directory) = three_backups();
+    let query = DeleteTraces { ids: [[1; 16], [2; 16]].into(), spans: 5, query_hash: None }.text();
+    let (tenant, state) = ("t".to_owned(), LineDeleteState::Processed);
+    let request = LineDelete { id: 1, tenant, query, start_ns: 0, end_ns: 1, made_ms: 4_000, due_ms: 0, state };
+    let mut export = Export::default();
+    export.state.level = Level::THIRD;
+    std::sync::Arc::make_mut(&mut export.state.line_deletes).adopt(request.clone());
+    directory.write(&directory.tables_at(4_000), &encode_export(&export)).unwrap();
+    for (skipped, state) in [(vec![], LineDeleteState::Hiding), (vec!["all".to_owned()], LineDeleteState::Cancelled)] {
+        let (point, mut tables) = (Point::find(&directory, Some(3_000)).unwrap(), MetaState::default());
+        let later = point.repeat_deletions(&mut tables, &skipped).unwrap();
+        assert_eq!((&*later.known[0].query, later.has_traces()), ("2 traces", skipped.is_empty()));
+        assert_eq!(tables.line_deletes.requests(), [LineDelete { state, ..request.clone() }]);
     }
 }
 

@@ -102,6 +102,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(services.archiver.clone().run()),
         tokio::spawn(services.tier.clone().run()),
         tokio::spawn(snapshots::expire(context.clone())),
+        tokio::spawn(crate::cluster::wiper::run(context.clone(), log.clone())),
         tokio::spawn(services.clone().generate()),
         tokio::spawn(services.forwarder.clone().run()),
         tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),

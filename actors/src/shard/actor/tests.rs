@@ -11,6 +11,7 @@ use trine_store::shard::{CompactRequest, ProposerTable, ShardConfig, read_manife
 use super::*;
 use crate::shard::Awaited;
 use crate::shard::leader_blocks::tests::follower;
+use crate::shard::strays::RemoveStrays;
 
 #[derive(Message)]
 #[rtype(result = "bool")]
@@ -218,5 +219,29 @@ fn a_queue_of_seals_lets_a_merged_block_pass_and_hurries_until_it_is_empty() {
         WhenQuiet::wait(&shard.addr).await.unwrap();
         assert!(shard.holds(|actor| !actor.hurry.load(Ordering::Relaxed)).await);
         assert_eq!(shard.on_disk().blocks.iter().map(|block| block.facts).collect::<Vec<_>>(), [2, 1, 1, 1, 1, 1]);
+    });
+}
+
+#[test]
+fn strays_of_one_signal_go_while_the_replica_is_quiet() {
+    actix::System::new().block_on(async {
+        let (mut shard, installing) = Driven::merged_during_install().await;
+        assert!(!RemoveStrays::ask(&shard.addr, Signal::Logs).await.unwrap());
+        drop(installing);
+        shard.until("the inputs are retired", |actor| actor.retired.len() == 2).await;
+        let planted = ["blocks/9-logs.trnb.0a.trno", "incoming/9-logs.partial", "blocks/9-traces.trnb"];
+        let planted = planted.map(|name| shard.dir.path().join(name));
+        for path in &planted {
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "secret").unwrap();
+        }
+        assert!(RemoveStrays::ask(&shard.addr, Signal::Logs).await.unwrap());
+        assert_eq!(planted.map(|path| path.exists()), [false, false, true]);
+        let merged = ["blocks/0000000001-logs.trnb", "blocks/c000000000005-logs.trnb"];
+        assert_eq!(merged.map(|name| shard.dir.path().join(name).exists()), [false, true]);
+        assert!(shard.holds(|actor| actor.retired.is_empty()).await);
+        shard.seal_line().await;
+        WhenQuiet::wait(&shard.addr).await.unwrap();
+        assert_eq!(shard.on_disk().blocks.len(), 2);
     });
 }

@@ -137,18 +137,27 @@ impl PageCache {
         let mut state = lock(&self.state);
         state.is_pressed = is_pressed;
         if state.slots.len() > self.capacity(&state) || state.slots.len() == state.free.len() + state.stale.len() {
-            let before = std::mem::take(&mut *state);
-            (state.is_pressed, state.writes) = (is_pressed, before.writes);
-            let removed = std::fs::remove_file(&self.path);
-            // Closing a large file takes long, so the lock goes first.
-            drop(state);
-            return removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) });
+            return self.remove_file(state);
         }
         while let Some(at) = state.stale.pop() {
             self.write(state, at, &[0; PAGE_BYTES as usize], |state| state.free.push(at))?;
             state = lock(&self.state);
         }
         Ok(())
+    }
+
+    /// Drops all pages with their file. A short page leaves the rest of an earlier one in its slot, which only this erases.
+    pub(crate) fn clear(&self) -> io::Result<()> {
+        self.remove_file(lock(&self.state))
+    }
+
+    fn remove_file(&self, mut state: std::sync::MutexGuard<'_, State>) -> io::Result<()> {
+        let before = std::mem::take(&mut *state);
+        (state.is_pressed, state.writes) = (before.is_pressed, before.writes);
+        let removed = std::fs::remove_file(&self.path);
+        // Closing a large file takes long, so the lock goes first.
+        drop(state);
+        removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
     }
 }
 

@@ -161,4 +161,8 @@ fn a_scan_leaves_reused_pages_and_removed_ones_are_erased() {
     assert_eq!(trine_store::read_at::LocalFile::open(&file).unwrap().read_range(0, 6).unwrap(), [0; 6]);
     cache.tidy(true).unwrap();
     assert_eq!((file.exists(), cache.bytes()), (false, (0, PAGES_MIN as u64 * PAGE_BYTES)));
+
+    cache.insert((3, 0), b"secret", 1).unwrap();
+    cache.clear().unwrap();
+    assert_eq!((file.exists(), read((3, 0), 1)), (false, None));
 }

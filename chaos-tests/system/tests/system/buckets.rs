@@ -1,6 +1,7 @@
 //! Real object stores: the client's contract, backups and the tier through faults. `TRINE_STORE` chooses the store.
 mod backups;
 mod client;
+mod erasure;
 pub(crate) mod proxy;
 pub(crate) mod store;
 mod tier;

@@ -5,6 +5,7 @@
 //! `TRINE_PEER_NODES` says. Tests of the cluster always have three.
 mod access;
 mod across;
+pub(crate) mod deleted_traces;
 mod deletion;
 mod grafana_clients;
 mod grafana_first_contact;

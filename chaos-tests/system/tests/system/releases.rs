@@ -15,6 +15,7 @@ use std::time::Duration;
 use trine_test_kit::{Turn, binary, output_of, until_blocking};
 
 use self::kept::{Kept, Nodes};
+use crate::peers::deleted_traces::{push_spans, until_deletions};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// A time between the two kept backups.
@@ -66,6 +67,25 @@ fn explain_asks_to_upgrade_a_node_of_the_second_release() {
     let Some(kept) = Kept::of_second_release() else { return };
     let refusal = Nodes::found(&[&kept.binary()]).run_with(&binary(), "explain --service a").unwrap_err();
     assert!(refusal.contains("needs a release after 0.2.0"), "{refusal}");
+}
+
+#[tokio::test]
+async fn traces_are_deleted_only_once_the_upgrade_is_finalised() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let mut nodes = Nodes::found(&[&kept.binary()]);
+    nodes.wait_level(kept.level).await;
+    push_spans(&nodes.http(1), "a", 1).await;
+    let delete = "delete traces 1 --tenant a";
+    let refusal = nodes.run_with(&binary(), delete).unwrap_err();
+    assert!(refusal.contains("needs a release after 0.2.0"), "{refusal}");
+    nodes.replace(1, &binary()).await;
+    until_deletions(&nodes.http(1)).await;
+    let refusal = nodes.run(delete).unwrap_err();
+    assert!(refusal.contains("finish the upgrade first"), "{refusal}");
+    nodes.finalize(1).await;
+    let receipt = nodes.run(delete).unwrap();
+    assert!(receipt.contains("Deleted 1 trace with 1 span"), "{receipt}");
+    assert_eq!(nodes.http(1).get_with("/api/traces/1", &[], &[("x-scope-orgid", "a")]).await.status, 404);
 }
 
 #[test]

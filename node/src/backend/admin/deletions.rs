@@ -1,13 +1,16 @@
-//! Deletions of samples and log lines, in the words of the API.
+//! Deletions of samples, log lines and traces, in the words of the API.
 use std::time::Duration;
 
 use async_trait::async_trait;
 use trine_actors::Refusal;
-use trine_actors::cluster::{DeleteError, LineDeleteError};
-use trine_actors::meta::{self, LineDelete, LineDeleteState};
-use trine_api::backend::{DeleteProgress, DeleteRequest, Deletions, NotChanged, WriteError};
+use trine_actors::cluster::{self, DeleteError, Erasure, LineDeleteError};
+use trine_actors::meta::{self, LineDelete, LineDeleteState, Setting};
+use trine_api::backend::{DeleteProgress, DeleteRequest, Deletions, FoundTraces, NotChanged, WriteError};
+use trine_cli::moment::now_ms;
+use trine_protocol::deletions::{Amount, Copies, ListedDeletion, id_text};
 use trine_store::index::Matcher;
 use trine_store::limits::DeleteSeries;
+use trine_store::model::Signal;
 
 use crate::backend::ClusterBackend;
 use crate::error::chain;
@@ -39,6 +42,36 @@ impl Deletions for ClusterBackend {
         requests.into_iter().filter_map(|request| shown(request, shards_count)).collect()
     }
 
+    async fn delete_traces(&self, tenant: &str, found: FoundTraces, query: Option<&str>) -> Result<u64, NotChanged> {
+        let FoundTraces { ids, spans, range_ns } = found;
+        self.cluster.delete_traces(tenant, cluster::FoundTraces { ids, spans, range_ns }, query).await.map_err(refused)
+    }
+
+    fn requests(&self, tenant: &str) -> Vec<ListedDeletion> {
+        let (requests, _) = self.cluster.delete_requests(tenant);
+        requests.iter().map(|request| listed(request, self.cluster.unwiped_nodes(request))).collect()
+    }
+
+    async fn outlook(&self, tenant: &str, signal: Signal, id: Option<u64>) -> (Option<u64>, Copies) {
+        let pins = self.cluster.tier_pins().await.unwrap_or_default();
+        let meta = self.cluster.meta();
+        let (made_ms, due_ms) = match id.and_then(|id| meta.line_deletes.get(id)) {
+            Some(request) => (request.made_ms, request.due_ms),
+            None => {
+                let table = meta.settings.as_ref().filter(|_| signal != Signal::Metrics);
+                let window_ms = table.map_or(0, |table| table.rows.get(Some(tenant), Setting::LogsCancelPeriod));
+                let made_ms = now_ms().cast_unsigned();
+                (made_ms, made_ms.saturating_add(window_ms))
+            }
+        };
+        let Erasure { disks_ms, last_copy_ms, mut outside } = self.cluster.erasure(signal, due_ms);
+        outside.extend(pins.iter().map(|cluster| format!("the pin of cluster {cluster}; see `trine admin tier`")));
+        if signal != Signal::Traces {
+            outside.push("the query of this deletion, which the cluster and its backups store as text".to_owned());
+        }
+        ((due_ms > made_ms).then_some(due_ms), Copies { disks_ms, last_copy_ms, outside })
+    }
+
     async fn cancel_line_delete(&self, tenant: &str, id: u64, is_forced: bool) -> Result<(), NotChanged> {
         self.cluster.cancel_line_delete(tenant, id, is_forced).await.map_err(refused)
     }
@@ -65,6 +98,7 @@ fn shown(request: LineDelete, shards_count: usize) -> Option<DeleteRequest> {
         LineDeleteState::Removing { left } => {
             DeleteProgress::Removing { percent: shards_count.saturating_sub(left.len()) * 100 / shards_count.max(1) }
         }
+        LineDeleteState::Wiping { .. } => DeleteProgress::Removing { percent: 100 },
         LineDeleteState::Processed => DeleteProgress::Processed,
         LineDeleteState::Cancelled => return None,
     };
@@ -72,9 +106,33 @@ fn shown(request: LineDelete, shards_count: usize) -> Option<DeleteRequest> {
     Some(DeleteRequest { id, query, start_ns, end_ns, made_ms: made_ms.cast_signed(), progress })
 }
 
+fn listed(request: &LineDelete, waits_for: Vec<String>) -> ListedDeletion {
+    let state = match request.state {
+        LineDeleteState::Hiding => "hiding",
+        LineDeleteState::Hidden => "hidden",
+        LineDeleteState::Removing { .. } => "removing",
+        LineDeleteState::Wiping { .. } => "erasing",
+        LineDeleteState::Processed => "removed",
+        LineDeleteState::Cancelled => "cancelling",
+    };
+    let traces = request.traces();
+    ListedDeletion {
+        id: id_text(request.id),
+        signal: request.signal().as_str().to_owned(),
+        state: state.to_owned(),
+        made_ms: request.made_ms,
+        cancel_until_ms: request.due_ms,
+        query: traces.is_none().then(|| request.query.clone()),
+        amount: traces.as_ref().map(|traces| Amount::of_traces(traces.ids.len(), traces.spans)),
+        query_hash: traces.and_then(|traces| traces.query_hash),
+        waits_for,
+    }
+}
+
 fn refused(error: LineDeleteError) -> NotChanged {
     match &error {
         LineDeleteError::Unfinished(_) => NotChanged::Conflict(chain(&error)),
+        LineDeleteError::TraceCount { .. } => NotChanged::Invalid(chain(&error)),
         LineDeleteError::Meta(meta::Error::Refused(refusal)) => match refusal {
             Refusal::UnknownLineDelete => NotChanged::Unknown(refusal.to_string()),
             Refusal::LineDeleteProcessed | Refusal::LineDeleteBegun | Refusal::NameBytes { .. } => {

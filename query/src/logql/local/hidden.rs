@@ -37,8 +37,8 @@ impl Hidden {
         let mut compiled: HashMap<u64, Arc<Deletion>> = HashMap::new();
         let mut of_shard = |view: &Arc<ShardView>| {
             let mut deletions = Vec::new();
-            let all = view.logs.hidden.tombstones.iter().map(|tombstone| &tombstone.delete);
-            for delete in all.filter(|delete| *delete.tenant == *tenant && delete.overlaps(range)) {
+            let all = view.logs.tombstones(tenant).map(|tombstone| &tombstone.delete);
+            for delete in all.filter(|delete| delete.overlaps(range)) {
                 if !compiled.contains_key(&delete.id) {
                     limits.stop.check()?;
                     compiled.insert(delete.id, Arc::new(Deletion::compile(&delete.query)?));

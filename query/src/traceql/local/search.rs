@@ -122,7 +122,7 @@ impl Job for Search {
         if let Some(rows) = shard.rows_matching_outside(&chunk)? {
             add_split(&chunk, &rows, &mut candidates)?;
         }
-        candidates.retain(|(_, id)| shard.is_own(&chunk, id));
+        candidates.retain(|(_, id)| shard.is_shown(&chunk, id));
         candidates.sort_unstable_by_key(|rank| Reverse(*rank));
         let mut joiner = shard.joiner(&chunk);
         for (_, id) in candidates.into_iter().take_while(|rank| *rank >= self.newest().cutoff()) {

@@ -26,7 +26,7 @@ pub(super) const TENANT: &str = "t";
 
 /// One node with some shards.
 pub(super) struct RowsCluster {
-    shards: Vec<Arc<ShardView>>,
+    pub(super) shards: Vec<Arc<ShardView>>,
 }
 
 impl RowsCluster {

@@ -67,7 +67,7 @@ pub fn compact(
     compact_without(signal, config, blocks, (cutoffs, &mut Removal::default()), progress, out)
 }
 
-/// Merges blocks like [`compact`], and leaves out the log lines of a removal.
+/// Merges blocks like [`compact`], and leaves out the rows of a removal.
 pub fn compact_without(
     signal: Signal,
     config: &HeadConfig,
@@ -145,8 +145,8 @@ impl<'a, W: Write> Sealer<'a, W> {
         judge: &mut Judge<'_>,
         progress: &mut dyn FnMut(u64) -> io::Result<()>,
     ) -> io::Result<(u64, u64)> {
-        let survivors = judge.survivors((tenant, cutoff_ns), self.limits.version, &sources, progress)?;
         let version = self.limits.version;
+        let survivors = judge.survivors((tenant, cutoff_ns), (self.signal, version), &sources, progress)?;
         let stays = |key: &[u8]| survivors.as_ref().is_none_or(|keys| keys.contains(key));
         let (streams, numbers) =
             number_streams(&sources, stays, self.signal == Signal::Traces && version >= Version::Third);

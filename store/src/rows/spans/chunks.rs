@@ -185,21 +185,22 @@ impl SpanChunks {
         Ok(!self.sifted[source as usize].get_or_init(sift).contains(piece) && self.outside(source)?.is_empty())
     }
 
-    /// Spans that start in the range and have not expired.
+    /// Spans of shown traces that start in the range and have not expired.
     pub fn rows_in_range(&self, chunk: &SpanChunk<'_>) -> Result<Mask> {
         let mut rows = chunk.rows_in(self.scan.min_ns, self.scan.max_ns)?;
-        if self.scan.share.is_some() && !rows.is_empty() {
+        if (self.scan.share.is_some() || self.scan.hidden_traces.is_some()) && !rows.is_empty() {
             let table = chunk.traces()?;
-            let is_own = |trace: u32| self.is_own(chunk, &table.traces[trace as usize].id);
-            rows.retain_by_id(&table.trace_of, table.traces.len() as u32, is_own);
+            let is_shown = |trace: u32| self.is_shown(chunk, &table.traces[trace as usize].id);
+            rows.retain_by_id(&table.trace_of, table.traces.len() as u32, is_shown);
         }
         Ok(rows)
     }
 
-    /// Whether a trace of the chunk belongs to this shard, and not to one that a split has given it to.
-    pub fn is_own(&self, chunk: &SpanChunk<'_>, id: &TraceId) -> bool {
+    /// Whether a trace of the chunk is neither deleted nor given to another shard by a split.
+    pub fn is_shown(&self, chunk: &SpanChunk<'_>, id: &TraceId) -> bool {
         let made_at = self.sources[chunk.address.source as usize].made_at;
         self.scan.share.as_ref().is_none_or(|share| share.keeps(made_at, slot_of_trace(&self.scan.tenant, id)))
+            && self.scan.hidden_traces.as_ref().is_none_or(|hidden| !hidden.contains(id))
     }
 
     /// Spans of traces that the chunk alone does not describe, because they have spans elsewhere or expired ones. All

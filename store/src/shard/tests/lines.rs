@@ -26,22 +26,22 @@ fn config() -> ShardConfig {
 }
 
 /// A shard that writes each seal at once.
-struct Driven {
-    dir: tempfile::TempDir,
-    state: ShardState,
-    manifest: Manifest,
-    index: u64,
+pub(super) struct Driven {
+    pub(super) dir: tempfile::TempDir,
+    pub(super) state: ShardState,
+    pub(super) manifest: Manifest,
+    pub(super) index: u64,
 }
 
 impl Driven {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let (dir, state) = (tempfile::tempdir().unwrap(), ShardState::new(1, config(), None));
         let mut shard = Self { dir, state, manifest: Manifest::default(), index: 0 };
         shard.apply(&encode_raise(Level::SECOND));
         shard
     }
 
-    fn apply(&mut self, entry: &[u8]) {
+    pub(super) fn apply(&mut self, entry: &[u8]) {
         self.index += 1;
         let position = LogPosition { term: 1, leader: 1, index: self.index };
         if let Applied::Sealed(job) = self.state.apply(position, entry).unwrap() {
@@ -60,8 +60,12 @@ impl Driven {
         for (time_ms, line) in lines {
             part.row(stream, time_ms * 1_000_000, line.as_bytes(), [].into_iter());
         }
+        self.write_part(&part.finish());
+    }
+
+    pub(super) fn write_part(&mut self, part: &[u8]) {
         self.index += 1;
-        write(&mut self.state, self.index, &mut ProposerTable::new(self.index), &part.finish());
+        write(&mut self.state, self.index, &mut ProposerTable::new(self.index), part);
     }
 
     fn step(&mut self, step: DeleteStep, id: u64, query: &str) {
@@ -77,7 +81,7 @@ impl Driven {
     }
 
     /// Returns the deleted and the expired lines.
-    fn carry_out(&mut self) -> (u64, u64) {
+    pub(super) fn carry_out(&mut self) -> (u64, u64) {
         let job = CompactJob::new(&self.state.pending()[0], &self.manifest, &config());
         let compacted = offers::merge_and_accept(&job, self.dir.path());
         let swapped = compacted.swap(self.dir.path(), &self.manifest, &config().opener()).unwrap().unwrap();
@@ -88,11 +92,11 @@ impl Driven {
     }
 
     /// Starts again from a manifest of now.
-    fn restart(&mut self) {
+    pub(super) fn restart(&mut self) {
         self.apply(&encode_seal(SealReason::Requested));
         let manifest = Manifest::decode(&self.manifest.encode()).unwrap();
         let blocks = config().opener().open_sound(self.dir.path(), &manifest.blocks).unwrap();
-        self.state = ShardState::new(1, config(), Some((manifest, blocks)));
+        self.state = ShardState::new(manifest.shard, config(), Some((manifest, blocks)));
     }
 
     fn stored(&mut self) -> Vec<String> {
@@ -104,7 +108,7 @@ impl Driven {
         lines
     }
 
-    fn hiding(&mut self) -> Vec<u64> {
+    pub(super) fn hiding(&mut self) -> Vec<u64> {
         self.state.view().logs.hidden.tombstones.iter().map(|tombstone| tombstone.delete.id).collect()
     }
 }

@@ -5,7 +5,7 @@ use trine_bucket::{Bucket, Client, Error, ObjectStoreConfig, Variables};
 
 use super::store::{SECRET, Store};
 
-fn bucket(config: &ObjectStoreConfig) -> Bucket {
+pub(super) fn bucket(config: &ObjectStoreConfig) -> Bucket {
     let client = Client::new(config, Variables::default(), 0).unwrap().unwrap();
     Bucket::new(&client, client.home().clone()).unwrap()
 }

@@ -12,7 +12,7 @@ use crate::backup::{STREAMS, document, files, lines, push, trine};
 use crate::harness::cold::{enable, evict_all, sum, tier_with};
 use crate::one_answer::{Answers, SETTINGS};
 
-const FAST_SWEEPS: &str = "admin settings set tier.sweep_interval=1s tier.delete_delay=0s";
+pub(super) const FAST_SWEEPS: &str = "admin settings set tier.sweep_interval=1s tier.delete_delay=0s";
 
 /// The paths of all requests for objects with this method.
 fn requested(proxy: &Proxy, method: &str) -> Vec<String> {
@@ -26,7 +26,7 @@ fn requested(proxy: &Proxy, method: &str) -> Vec<String> {
 }
 
 /// Enables the tier, and waits for the first backup and sweep. Both seal the audit trail's lines.
-async fn begin(cluster: &Cluster) {
+pub(super) async fn begin(cluster: &Cluster) {
     enable(cluster).await;
     until("the first backup", TIMEOUT, || async {
         let page = cluster.http.get("/metrics", &[]).await.text();
@@ -37,7 +37,7 @@ async fn begin(cluster: &Cluster) {
 }
 
 /// Makes backups until all older ones have expired.
-async fn replace_backups(cluster: &Cluster) {
+pub(super) async fn replace_backups(cluster: &Cluster) {
     let began_ms = now_ms();
     until("new backups only", TIMEOUT, || async {
         trine(cluster, "backup create --keep 1s", 0, &["done"]).await;

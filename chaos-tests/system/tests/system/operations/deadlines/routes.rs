@@ -178,7 +178,7 @@ impl Route {
             "/admin/v1/tier/resume" => return vec![("confirm_cluster", "another".to_owned())],
             "/admin/v1/tier/pins" => return vec![("cluster", "another".to_owned())],
             "/admin/v1/tier/folders" => return vec![("folder", "another".to_owned())],
-            _ if starts(&["/admin/"]) => return Vec::new(),
+            _ if starts(&["/admin/", "/trine/v1/deletions"]) => return Vec::new(),
             "/trine/v1/explain" => &[("promql", "m")],
             "/loki/api/v1/query" => &[("query", r#"count_over_time({app="a"}[1h])"#)],
             "/loki/api/v1/index/shards" => &[("query", r#"{app="a"}"#), ("targetBytesPerShard", "1MB")],
@@ -238,6 +238,7 @@ impl Route {
                 let params = json!({"name": "promql", "arguments": {"query": "m"}});
                 json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params})
             }
+            "/trine/v1/deletions" => json!({"signal": "traces", "query": "{ .other = 1 }"}),
             "/trine/v1/views" => json!({"name": "x", "address": "ui/logs"}),
             "/trine/v1/silences" => {
                 json!({"matchers": [{"name": "a", "value": "b"}], "duration_ms": 1000, "comment": ""})

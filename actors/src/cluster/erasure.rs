@@ -1,0 +1,104 @@
+//! The times by which the copies of deleted data are gone, and the copies that have no such time (ADR 0053).
+use trine_store::model::Signal;
+
+use super::Cluster;
+use crate::meta::{LineDelete, MetaState, Setting};
+
+/// Allowance for the seals, purges and removals around the rewrite of blocks.
+const STEPS_MS: u64 = 10 * 60_000;
+/// A shard plans one compaction at each of its ticks, and needs one more tick for a cold block.
+const BLOCK_MS: u64 = 10_000;
+/// Assumed rate of compactions, unless their limit is lower.
+const BYTES_PER_SECOND: u64 = 8 << 20;
+/// A large bucket expires backups every six hours, and keeps the tails of logs for two more.
+const BACKUP_UPKEEP_MS: u64 = 8 * 3_600_000;
+
+/// The bounds of a deletion in a cluster whose nodes and bucket work. Times are Unix ms.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Erasure {
+    /// The bound for the data directories.
+    pub disks_ms: u64,
+    /// The bound with the bucket, the backups and their archived logs. `None` if no schedule expires the backups.
+    pub last_copy_ms: Option<u64>,
+    /// The copies outside the bounds, for people.
+    pub outside: Vec<String>,
+}
+
+impl Cluster {
+    /// Returns the bounds of a deletion whose removal begins at `due_ms`.
+    pub fn erasure(&self, signal: Signal, due_ms: u64) -> Erasure {
+        let meta = self.context.meta();
+        let disks_ms = due_ms.saturating_add(STEPS_MS).saturating_add(self.rewrite_ms(signal));
+        let live = self.context.live();
+        let down = meta.nodes.values().filter(|node| !live.contains_key(&node.id));
+        let mut outside = copies_outside(&meta, signal);
+        outside.extend(down.map(|node| format!("node {}, until it is back", node.name)));
+        Erasure { disks_ms, last_copy_ms: last_copy_ms(&meta, disks_ms), outside }
+    }
+
+    /// Names the nodes that have yet to erase the traces of a request, once its blocks are rewritten.
+    pub fn unwiped_nodes(&self, request: &LineDelete) -> Vec<String> {
+        let meta = self.context.meta();
+        meta.nodes.values().filter(|node| meta.awaits_wipe(request, node.id)).map(|node| node.name.clone()).collect()
+    }
+
+    /// The time that this node needs to rewrite all its blocks of a signal. Each is read twice.
+    fn rewrite_ms(&self, signal: Signal) -> u64 {
+        let rate = match self.context.config.compaction_bytes_per_second {
+            0 => BYTES_PER_SECOND,
+            limit => limit.min(BYTES_PER_SECOND),
+        };
+        let (mut bytes, mut blocks_max) = (0u64, 0u64);
+        for handle in self.context.handles().values() {
+            let manifest = handle.observed().manifest.load_full();
+            let blocks = manifest.blocks.iter().filter(|block| block.signal == signal);
+            blocks_max = blocks_max.max(blocks.clone().count() as u64);
+            bytes += blocks.map(|block| block.whole().bytes).sum::<u64>();
+        }
+        (bytes.saturating_mul(2_000) / rate).saturating_add(blocks_max * BLOCK_MS)
+    }
+}
+
+/// An object goes only after the last backup that names it. One sweep then notes it, and a later one deletes it.
+fn last_copy_ms(meta: &MetaState, disks_ms: u64) -> Option<u64> {
+    let mut waits_ms = Vec::new();
+    if meta.backups.directory.is_some() {
+        let plan = meta.backups.plan.as_ref().filter(|plan| plan.every_ms > 0 && plan.keep_ms > 0)?;
+        waits_ms.extend([plan.keep_ms, plan.every_ms, plan.every_ms, BACKUP_UPKEEP_MS]);
+    }
+    if meta.tier.folder.is_some() {
+        waits_ms.extend([2 * meta.setting(Setting::TierSweepInterval), meta.setting(Setting::TierDeleteDelay)]);
+    }
+    Some(waits_ms.into_iter().fold(disks_ms, u64::saturating_add))
+}
+
+fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
+    let of_signal = match signal {
+        Signal::Traces => "labels and exemplars of the metrics that were made from the spans",
+        Signal::Logs | Signal::Metrics => "the write-ahead log, until later writes overwrite it",
+    };
+    let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
+    outside.extend(meta.backups.directory.iter().map(|directory| format!("backups outside of {directory}")));
+    outside
+        .extend(meta.tier.folder.iter().map(|folder| format!("objects in {folder} that another cluster has pinned")));
+    outside.extend(meta.tier.pinned.iter().map(|folder| format!("objects that this cluster borrows from {folder}")));
+    outside
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::BackupPlan;
+
+    #[test]
+    fn the_last_copy_waits_for_backups_and_then_for_sweeps() {
+        let mut meta = MetaState::default();
+        assert_eq!(last_copy_ms(&meta, 5), Some(5));
+        meta.backups.directory = Some("/b".to_owned());
+        assert_eq!(last_copy_ms(&meta, 5), None);
+        meta.backups.plan = Some(BackupPlan { to: "/b".to_owned(), every_ms: 10, keep_ms: 100, began_ms: 0 });
+        assert_eq!(last_copy_ms(&meta, 5), Some(125 + BACKUP_UPKEEP_MS));
+        meta.tier.folder = Some("/b".to_owned());
+        assert_eq!(last_copy_ms(&meta, 5), Some(125 + BACKUP_UPKEEP_MS + 36 * 3_600_000));
+    }
+}

@@ -1,0 +1,271 @@
+//! Erases this node's other copies of deleted traces, and reports that to the metadata (ADR 0053).
+//!
+//! It keeps nothing on disk: after a restart it begins again. It drops no entry of a log, and leaves that to seals.
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+use std::{fs, io};
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tracing::{info, warn};
+use trine_store::model::Signal;
+use trine_store::shard::CHILDREN_DIR;
+use trine_store::wal::Wal;
+
+use super::flush::FLUSH_TIMEOUT;
+use super::snapshots::SNAPSHOTS_DIR;
+use crate::context::{NodeContext, NodeLog};
+use crate::error::{PeerError, chain};
+use crate::host::clock::unix_ms;
+use crate::host::healing::{Kind, QUARANTINE_DIR, Record};
+use crate::meta::{self, Command, LineDeleteChange, LineDeleteState};
+use crate::reconciler::salvage;
+use crate::rpc::{answer, proto};
+use crate::shard::{ShardHandle, WorkError, directory, is_file_of};
+
+/// The pause between two tries grows with the wait, within these limits.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// The reason for a wait.
+#[derive(Debug, thiserror::Error)]
+enum Hindrance {
+    #[error("shard {0} is not sealed on this node")]
+    Unsealed(u32),
+    #[error("shard {0} still rewrites, copies or heals blocks on this node")]
+    Busy(u32),
+    #[error("a backup is running")]
+    Backup,
+    #[error("a replica or the archive of backups still needs old segments of the write-ahead log")]
+    Log,
+    #[error("{} may have them; remove it if it is a snapshot or in quarantine, and nobody needs it", .0.display())]
+    Kept(PathBuf),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Work(#[from] WorkError),
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+    #[error(transparent)]
+    Meta(#[from] meta::Error),
+}
+
+/// A wait that logs its reason once it takes long.
+struct Wait {
+    began: Instant,
+    warned: Instant,
+}
+
+impl Wait {
+    fn new() -> Self {
+        Self { began: Instant::now(), warned: Instant::now() }
+    }
+
+    async fn pause(&mut self, hindrance: Hindrance) {
+        if self.warned.elapsed() >= WARN_EVERY {
+            self.warned = Instant::now();
+            warn!(reason = chain(&hindrance), "deleted traces are not erased yet");
+        }
+        tokio::time::sleep((self.began.elapsed() / 20).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+    }
+}
+
+/// Runs until it is aborted. Requests that are due together share one wipe.
+pub(super) async fn run(context: Arc<NodeContext>, log: Arc<NodeLog>) {
+    let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
+    let me = context.node_id();
+    // The newest replica and the Unix ms of each request's wipe.
+    let mut wiped = BTreeMap::<u64, (u64, u64)>::new();
+    let mut wait = Wait::new();
+    while metadata.wait_for(|meta| !meta.wipes_of(me).is_empty() && meta.open_restore().is_none()).await.is_ok() {
+        let (mut due, newest) = (context.meta().wipes_of(me), context.meta().newest_replica(me));
+        wiped.retain(|id, (replica, _)| due.contains(id) && *replica >= newest);
+        due.retain(|id| !wiped.contains_key(id));
+        if !due.is_empty() {
+            wait = Wait::new();
+            wipe(&context, &log.wal, &due, &mut wait).await;
+            wiped.extend(due.into_iter().map(|id| (id, (newest, unix_ms()))));
+        }
+        let mut hindrance = None;
+        for (id, (replica, at_ms)) in wiped.clone() {
+            hindrance = report(&context, id, replica, at_ms).await.err().or(hindrance);
+        }
+        match hindrance {
+            Some(hindrance) => wait.pause(hindrance).await,
+            // This node applies its report a moment after the leader.
+            None => tokio::time::sleep(PAUSE_MIN).await,
+        }
+    }
+}
+
+/// Erases the traces from the log, from the replicas' directories and from the cache of the tier.
+async fn wipe(context: &NodeContext, wal: &Wal, requests: &[u64], wait: &mut Wait) {
+    // A replica that lags would append the traces to the new segment.
+    seal_all(context, wait).await;
+    while let Err(error) = erase(wal).await {
+        wait.pause(error.into()).await;
+    }
+    seal_all(context, wait).await;
+    for (shard, replica) in replicas(context) {
+        while let Err(hindrance) = remove_strays(context, (shard, replica), requests).await {
+            wait.pause(hindrance).await;
+        }
+    }
+    while wal.is_erasing() {
+        wait.pause(Hindrance::Log).await;
+    }
+    while let Err(error) = clear_cache(context).await {
+        wait.pause(error.into()).await;
+    }
+}
+
+/// The shard and the id of each replica that belongs on this node.
+fn replicas(context: &NodeContext) -> Vec<(u32, u64)> {
+    let (meta, me) = (context.meta(), context.node_id());
+    meta.shards.iter().filter_map(|(shard, record)| Some((*shard, record.opened_on(me)?.replica))).collect()
+}
+
+/// Returns `None` if the replica has left this node.
+fn handle_of(context: &NodeContext, (shard, replica): (u32, u64)) -> Result<Option<ShardHandle>, Hindrance> {
+    let held = context.meta().shards.get(&shard).and_then(|record| record.opened_on(context.node_id()));
+    if held.is_none_or(|held| held.replica != replica) {
+        return Ok(None);
+    }
+    let handle = context.handles().get(&shard).filter(|handle| handle.replica == replica).cloned();
+    handle.map(Some).ok_or(Hindrance::Busy(shard))
+}
+
+/// Returns once each replica has written a seal that began after the call. Seals one shard at a time.
+async fn seal_all(context: &NodeContext, wait: &mut Wait) {
+    let mut seals = Vec::new();
+    for held in replicas(context) {
+        let index = loop {
+            match ask_for_seal(context, held).await {
+                Ok(index) => break index,
+                Err(hindrance) => wait.pause(hindrance).await,
+            }
+        };
+        seals.push((held, index));
+    }
+    for (held, index) in seals {
+        while !has_sealed(context, held, index) {
+            wait.pause(Hindrance::Unsealed(held.0)).await;
+        }
+    }
+}
+
+/// Returns the seal's log index, or 0 if the replica has left.
+async fn ask_for_seal(context: &NodeContext, held: (u32, u64)) -> Result<u64, Hindrance> {
+    let Some(handle) = handle_of(context, held)? else { return Ok(0) };
+    let leader = handle.group.leader_node().ok_or(Hindrance::Unsealed(handle.shard))?.0;
+    let mut client = context.peers.client(leader)?;
+    let request = proto::FlushRequest { to: context.peers.to(leader), shards: vec![handle.shard] };
+    let reply = answer(FLUSH_TIMEOUT, client.flush(request)).await?;
+    reply.indexes.first().copied().ok_or(Hindrance::Unsealed(handle.shard))
+}
+
+fn has_sealed(context: &NodeContext, held: (u32, u64), index: u64) -> bool {
+    let Ok(handle) = handle_of(context, held) else { return false };
+    handle.is_none_or(|handle| handle.observed().manifest.load().position.index >= index)
+}
+
+async fn erase(wal: &Wal) -> io::Result<()> {
+    let (done, outcome) = oneshot::channel();
+    wal.erase(Box::new(move |result| drop(done.send(result))));
+    outcome.await.map_err(io::Error::other)?
+}
+
+async fn remove_strays(context: &NodeContext, held: (u32, u64), requests: &[u64]) -> Result<(), Hindrance> {
+    let Some(handle) = handle_of(context, held)? else { return Ok(()) };
+    // A backup reads the blocks of its cut, even if a compaction has replaced them.
+    if context.meta().is_backing_up() {
+        return Err(Hindrance::Backup);
+    }
+    let manifest = handle.observed().manifest.load_full();
+    let is_rewritten = requests.iter().all(|id| manifest.limits.lines.tombstones.get(*id).is_none());
+    if is_rewritten && handle.remove_strays(Signal::Traces).await? {
+        Ok(())
+    } else {
+        Err(Hindrance::Busy(handle.shard))
+    }
+}
+
+async fn clear_cache(context: &NodeContext) -> io::Result<()> {
+    let cold = context.cold.clone();
+    tokio::task::spawn_blocking(move || cold.cache.clear()).await.map_err(io::Error::other)?
+}
+
+/// Reports a wipe, unless some directory from before it is left.
+async fn report(context: &NodeContext, id: u64, newest: u64, wiped_ms: u64) -> Result<(), Hindrance> {
+    let (data_dir, held, damage) = (context.config.data_dir.clone(), replicas(context), context.healing.records());
+    let search = tokio::task::spawn_blocking(move || leftovers(&data_dir, &held, &damage, wiped_ms));
+    let mut found = search.await.map_err(io::Error::other)??;
+    if let Some(path) = found.pop() {
+        return Err(Hindrance::Kept(path));
+    }
+    let to = LineDeleteState::Wiping { wiped: [(context.node_id(), newest)].into() };
+    context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Advance { id, to })).await?;
+    info!(id, "erased the traces of a delete request from this node");
+    Ok(())
+}
+
+/// Lists the directories that may still have the traces. Their owners remove them, because they may have the only copy of other data.
+fn leftovers(data_dir: &Path, held: &[(u32, u64)], damage: &[Record], wiped_ms: u64) -> io::Result<Vec<PathBuf>> {
+    let own: BTreeSet<PathBuf> = held.iter().map(|(shard, replica)| directory(data_dir, *shard, *replica)).collect();
+    let mut found = folders(&data_dir.join("shards"))?;
+    found.retain(|dir| !own.contains(dir));
+    found.extend(folders(&data_dir.join(salvage::WORK_DIR))?);
+    for dir in &own {
+        found.extend(folders(&dir.join(CHILDREN_DIR))?);
+    }
+    for snapshot in folders(&data_dir.join(SNAPSHOTS_DIR))? {
+        if snapshot.metadata()?.modified()? <= UNIX_EPOCH + Duration::from_millis(wiped_ms) {
+            found.push(snapshot);
+        }
+    }
+    let kept = damage.iter().filter(|record| !record.kept.is_empty() && record.time_ms <= wiped_ms);
+    let with_spans = kept.filter(|record| record.kind != Kind::Block || is_file_of(Signal::Traces, &record.what));
+    found.extend(with_spans.map(|record| data_dir.join(QUARANTINE_DIR).join(&record.kept)).filter(|dir| dir.exists()));
+    Ok(found)
+}
+
+fn folders(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        entries => entries?.collect::<io::Result<Vec<_>>>()?,
+    };
+    Ok(entries.iter().map(fs::DirEntry::path).filter(|path| path.is_dir()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::wire_text::Reason;
+    use crate::host::healing::{Found, Healing};
+
+    #[test]
+    fn former_replicas_children_and_older_snapshots_and_damage_are_left_over() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path();
+        let expected = [
+            directory(dir, 1, 5),
+            directory(dir, 0, 4).join("children/2"),
+            dir.join("snapshots/one"),
+            dir.join("quarantine/000001"),
+        ];
+        expected[..3].iter().for_each(|path| fs::create_dir_all(path).unwrap());
+        let healing = Healing::open(dir).unwrap();
+        for file in ["1-traces.trnb", "1-logs.trnb"] {
+            fs::write(dir.join(file), "secret").unwrap();
+            let (what, detail) = (file.to_owned(), String::new());
+            let id = healing.found(Found { kind: Kind::Block, shard: Some(0), what, reason: Reason::Checksum, detail });
+            healing.quarantine(id, &dir.join(file)).unwrap();
+        }
+        let left_by = |wiped_ms| leftovers(dir, &[(0, 4)], &healing.records(), wiped_ms).unwrap();
+        assert_eq!(left_by(2 * unix_ms()), expected);
+        assert_eq!(left_by(0), expected[..2]);
+    }
+}

@@ -1,0 +1,151 @@
+//! Checks a deletion, and counts the data that it matches. Every shard must answer.
+use trine_protocol::deletions::{Amount, NewDeletion, Receipt};
+use trine_query::fragment::filter::refuse_in;
+use trine_query::logql::ast::Expr;
+use trine_query::logql::local::check_deletion;
+use trine_query::logql::{self, Direction, LogInstant, LogValue};
+use trine_query::promql;
+use trine_query::scatter::QueryContext;
+use trine_store::index::Matcher;
+use trine_store::model::Signal;
+
+use super::traces;
+use crate::backend::FoundTraces;
+use crate::error::ApiError;
+use crate::loki::delete::without_audit_trail;
+use crate::request::call::Call;
+use crate::request::tenant::TENANT_OWN;
+
+/// Largest amounts that a query deletes without force.
+const SERIES_UNFORCED_MAX: u64 = 100;
+const LINES_UNFORCED_MAX: u64 = 10_000;
+const TRACES_UNFORCED_MAX: usize = 100;
+const QUERY_BYTES_MAX: usize = 64 << 10;
+/// Range of the times that a request may name, from 1973 to 2255. Times in other units lie outside of it.
+const TIME_MS_MIN: i64 = 100_000_000_000;
+const TIME_MS_MAX: i64 = 9_000_000_000_000;
+const MS_NS: i64 = 1_000_000;
+
+/// The data to delete. Ranges include both ends.
+pub(super) enum Target {
+    Series { matchers: Vec<Matcher>, range_ms: (i64, i64) },
+    Lines { query: String, range_ns: (i64, i64) },
+    Traces(FoundTraces),
+}
+
+impl Target {
+    pub(super) fn signal(&self) -> Signal {
+        match self {
+            Self::Series { .. } => Signal::Metrics,
+            Self::Lines { .. } => Signal::Logs,
+            Self::Traces(_) => Signal::Traces,
+        }
+    }
+}
+
+/// A target, and the part of the receipt that describes it.
+pub(super) struct Found {
+    pub(super) target: Target,
+    pub(super) receipt: Receipt,
+}
+
+fn bad(text: impl Into<String>) -> ApiError {
+    ApiError::BadRequest(text.into())
+}
+
+pub(super) async fn find(call: &Call, new: &NewDeletion) -> Result<Found, ApiError> {
+    let ctx = QueryContext { no_cache: true, ..call.api.query_context(&call.tenant, None, true) };
+    let mut found = match new.signal.as_str() {
+        "metrics" => series(call, &ctx, new).await?,
+        "logs" => lines(call, &ctx, new).await?,
+        "traces" if new.trace_ids.is_empty() => traces_by_query(call, &ctx, new).await?,
+        "traces" => traces_by_id(call, &ctx, new).await?,
+        _ => return Err(bad("the signal must be metrics, logs or traces")),
+    };
+    found.receipt.signal = new.signal.clone();
+    found.receipt.tenant = call.tenant.to_string();
+    found.receipt.dry_run = new.dry_run;
+    Ok(found)
+}
+
+fn query_of(new: &NewDeletion) -> Result<&str, ApiError> {
+    match new.query.as_deref().unwrap_or_default().trim() {
+        _ if !new.trace_ids.is_empty() => Err(bad("trace ids delete only traces; send a query")),
+        "" => Err(bad("the query is empty; name the data to delete")),
+        query if query.len() > QUERY_BYTES_MAX => Err(bad(format!("a query may have {QUERY_BYTES_MAX} bytes"))),
+        query => Ok(query),
+    }
+}
+
+/// The range of a request, which ends at `latest_ms` or before.
+fn range_ms(new: &NewDeletion, latest_ms: i64) -> Result<(i64, i64), ApiError> {
+    let is_odd = |ms: &i64| *ms != 0 && !(TIME_MS_MIN..=TIME_MS_MAX).contains(ms);
+    if let Some(ms) = new.start_ms.into_iter().chain(new.end_ms).find(is_odd) {
+        return Err(bad(format!("the time {ms} ms is not between 1973 and 2255; check its unit")));
+    }
+    let (start_ms, end_ms) = (new.start_ms.unwrap_or(0), new.end_ms.unwrap_or(latest_ms).min(latest_ms));
+    if start_ms > end_ms { Err(bad("the start must not be after the end")) } else { Ok((start_ms, end_ms)) }
+}
+
+fn in_ns((start_ms, end_ms): (i64, i64)) -> (i64, i64) {
+    (start_ms * MS_NS, end_ms * MS_NS + (MS_NS - 1))
+}
+
+async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
+    let matchers = promql::parse_selector(query_of(new)?)?;
+    refuse_in(&matchers, "a deletion")?;
+    let range_ms = range_ms(new, TIME_MS_MAX)?;
+    if !call.api.config().admin_api {
+        return Err(ApiError::Conflict("this node deletes no series; set metrics.admin_api=true".to_owned()));
+    }
+    let sets = std::slice::from_ref(&matchers);
+    let series = promql::series(&call.scatter(), ctx, sets, range_ms.0, range_ms.1, 0).await?.value.len() as u64;
+    let amount = Amount { series: Some(series), ..Amount::default() };
+    let receipt = Receipt { amount, needs_force: series > SERIES_UNFORCED_MAX, ..Receipt::default() };
+    Ok(Found { target: Target::Series { matchers, range_ms }, receipt })
+}
+
+async fn lines(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
+    let query = query_of(new)?;
+    check_deletion(query)?;
+    let query = if *call.tenant == *TENANT_OWN { without_audit_trail(query)? } else { query.to_owned() };
+    let (start_ms, end_ms) = range_ms(new, call.api.now_ms())?;
+    let range_ns = in_ns((start_ms, end_ms));
+    let Expr::Log(log) = logql::parse(&query)? else { return Err(bad("a metric query names no lines")) };
+    // A deletion also takes the lines that a stage cannot read, and these would fail a count.
+    let count =
+        format!("sum(count_over_time({log} | drop __error__, __error_details__ [{}ms]))", end_ms - start_ms + 1);
+    let count = LogInstant { query: count, time_ns: range_ns.1, limit: 1, direction: Direction::Backward };
+    let LogValue::Vector(sums) = logql::instant(&call.scatter(), ctx, &count).await?.value else {
+        return Err(ApiError::Internal("the count of lines is no vector".to_owned()));
+    };
+    let lines = sums.first().map_or(0, |sum| sum.value as u64);
+    let amount = Amount { lines: Some(lines), ..Amount::default() };
+    let receipt = Receipt { amount, needs_force: lines > LINES_UNFORCED_MAX, ..Receipt::default() };
+    Ok(Found { target: Target::Lines { query, range_ns }, receipt })
+}
+
+async fn traces_by_query(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
+    let mut found = traces::search(call, ctx, query_of(new)?, in_ns(range_ms(new, TIME_MS_MAX)?)).await?;
+    let needs_force = found.ids.len() > TRACES_UNFORCED_MAX;
+    // Only a real deletion needs the times of all spans.
+    if !new.dry_run && (new.force || !needs_force) {
+        found = traces::look_up(call, ctx, found.ids).await?;
+    }
+    Ok(Found { receipt: Receipt { needs_force, ..receipt_of(&found) }, target: Target::Traces(found) })
+}
+
+async fn traces_by_id(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
+    if new.query.is_some() || new.start_ms.is_some() || new.end_ms.is_some() {
+        return Err(bad("trace ids name whole traces; leave out the query, the start and the end"));
+    }
+    let ids = traces::parse_ids(&new.trace_ids)?;
+    let found = traces::look_up(call, ctx, ids.clone()).await?;
+    let unknown_trace_ids = ids.difference(&found.ids).map(hex::encode).collect();
+    Ok(Found { receipt: Receipt { unknown_trace_ids, ..receipt_of(&found) }, target: Target::Traces(found) })
+}
+
+fn receipt_of(found: &FoundTraces) -> Receipt {
+    let trace_ids = found.ids.iter().map(hex::encode).collect();
+    Receipt { amount: Amount::of_traces(found.ids.len(), found.spans), trace_ids, ..Receipt::default() }
+}

@@ -1,0 +1,226 @@
+//! Deleted traces vanish from every answer and leave no query behind. `trine delete` serves all three signals.
+use std::fs::File;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, now_ms, now_ns, output_of, until};
+
+use super::{TIMEOUT, admin, items, request, set, settled_cluster, text, until_settings};
+use crate::backup::{STREAMS, document, lines, push, trine};
+
+const PATH: &str = "/trine/v1/deletions";
+const JSON: (&str, &str) = ("content-type", "application/json");
+const SECRET: &str = "hunter2";
+const QUERY: &str = "{span.password=`hunter2`}";
+
+/// Adds a span to each of the traces 1 to 12. The spans numbered 1 of the first eight traces have the secret.
+pub(crate) async fn push_spans(http: &Http, tenant: &str, number: u64) {
+    let time = (now_ns() - 120_000_000_000).to_string();
+    let span = |trace: u64| {
+        let (key, value) = if number == 1 && trace <= 8 { ("password", SECRET) } else { ("user", "ada") };
+        json!({"traceId": format!("{trace:032x}"), "spanId": format!("{number:016x}"), "name": "login",
+            "startTimeUnixNano": time, "endTimeUnixNano": time,
+            "attributes": [{"key": key, "value": {"stringValue": value}}]})
+    };
+    let spans: Value = (1..=12).map(span).collect();
+    let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
+    http.post("/v1/traces", &[JSON, ("x-scope-orgid", tenant)], body.into()).await.success().unwrap();
+}
+
+/// Waits until a node knows the clocks of the others, without which it takes no deletion.
+pub(crate) async fn until_deletions(http: &Http) {
+    until("a node that takes deletions", TIMEOUT, || async {
+        let answer = request(http, Method::DELETE, &format!("{PATH}/0000000000000001")).send().await.unwrap();
+        if answer.status() == 404 { Ok(()) } else { Err(answer.text().await.unwrap()) }
+    })
+    .await;
+}
+
+async fn ready(cluster: Cluster) -> Cluster {
+    until_settings(&cluster).await;
+    for node in &cluster.nodes {
+        until_deletions(&node.http).await;
+    }
+    cluster
+}
+
+/// Checks each kind of read on each node, for traces of two spans.
+async fn assert_seen(cluster: &Cluster, tenant: &str, has_secret: bool) {
+    let headers = [JSON, ("x-scope-orgid", tenant), ("x-trine-strict", "true")];
+    let [start, end] = [-3600, 0].map(|s| (now_ms() / 1000 + s).to_string());
+    let traces: u32 = if has_secret { 12 } else { 4 };
+    for node in &cluster.nodes {
+        let ask = async |path: &str, query: (&str, &str)| {
+            node.http.get_with(path, &[query, ("start", &start), ("end", &end)], &headers).await
+        };
+        for query in [("q", "{}"), ("q", "{ span.user = `ada` }"), ("tags", "user=ada")] {
+            assert_eq!(items(&ask("/api/search", query).await.json()["traces"]).len(), traces as usize, "{query:?}");
+        }
+        let count = ask("/api/metrics/query", ("q", "{} | count_over_time()")).await.json();
+        assert_eq!(count["series"][0]["value"].as_f64(), Some(f64::from(2 * traces)), "{count}");
+        let plain = ("limit", "100");
+        assert_eq!(ask("/api/traces/1", plain).await.status, if has_secret { 200 } else { 404 });
+        for (path, query, word) in [
+            ("/api/v2/traces/1", plain, SECRET),
+            ("/api/search/tags", plain, "password"),
+            ("/api/v2/search/tags", plain, "password"),
+            ("/api/search/tag/password/values", plain, SECRET),
+            ("/api/v2/search/tag/span.password/values", plain, SECRET),
+            ("/api/v2/search/tag/span.password/values", ("q", "{ name = \"login\" }"), SECRET),
+            ("/api/metrics/query_range", ("q", "{} | rate() by (span.password)"), SECRET),
+            ("/api/metrics/query_range", ("q", "{} | compare({ span.user = `ada` })"), SECRET),
+        ] {
+            let answer = ask(path, query).await.success().unwrap().text();
+            assert_eq!(answer.contains(word), has_secret, "{path} {query:?}: {answer}");
+        }
+        let params = json!({"name": "get-trace", "arguments": {"trace_id": format!("{:032x}", 1)}});
+        let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
+        let answer = node.http.post("/mcp", &headers, call.to_string().into()).await.success().unwrap().text();
+        assert_eq!(answer.contains("login"), has_secret, "{answer}");
+    }
+}
+
+/// Gives each trace of the tenants `a` and `b` one span in a block and one in a head.
+async fn fill(cluster: &Cluster) {
+    for number in [1, 2] {
+        push_spans(&cluster.http, "a", number).await;
+        push_spans(&cluster.http, "b", number).await;
+        if number == 1 {
+            cluster.flush().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn traces_vanish_at_once_on_every_node_and_come_back_by_a_cancellation() {
+    let cluster = ready(settled_cluster(&[]).await).await;
+    fill(&cluster).await;
+    trine(&cluster, &format!("delete traces {QUERY} --tenant a --dry-run"), 0, &["8 traces with 16 spans"]).await;
+    assert_seen(&cluster, "a", true).await;
+
+    let receipt = document(&cluster, &format!("delete traces {QUERY} --tenant a")).await;
+    assert_seen(&cluster, "a", false).await;
+    assert_seen(&cluster, "b", true).await;
+    let id = text(&receipt["id"]);
+    trine(&cluster, "delete list --tenant a", 0, &[id, "8 traces with 16 spans"]).await;
+    trine(&cluster, "delete list --tenant b", 0, &["no deletions"]).await;
+    assert_eq!(cluster.http.get_with("/loki/api/v1/delete", &[], &[("x-scope-orgid", "a")]).await.json(), json!([]));
+
+    trine(&cluster, &format!("delete cancel {id} --tenant b"), 1, &["404"]).await;
+    output_of(&mut super::trine(&cluster.nodes[2], &["delete", "cancel", id, "--tenant", "a"]));
+    assert_seen(&cluster, "a", true).await;
+}
+
+#[tokio::test]
+async fn the_ledger_and_the_audit_trail_have_a_deletion_and_no_log_has_its_query() {
+    let settings =
+        ["limits.slow_query_ms=1", r#"telemetry.log="info,openraft=error,trine_api=debug,trine_actors=debug""#];
+    let mut cluster = ready(Cluster::one(&settings).await).await;
+    set(&cluster, "a", json!({"logs.delete_request_cancel_period": "0s"})).await;
+    fill(&cluster).await;
+    trine(&cluster, "delete traces {span.password=~`(hunter2`} --tenant a", 1, &["400", SECRET]).await;
+    let receipt = document(&cluster, &format!("delete traces {QUERY} --tenant a")).await;
+    assert!(receipt["cancel_until_ms"].is_null(), "{receipt}");
+    until("the count in the ledger", TIMEOUT, || async {
+        let ledger = cluster.http.try_json("/admin/v1/ledger", &[]).await?;
+        let is_counted = |row: &Value| row["tenant"] == "a" && row["signal"] == "traces" && row["deleted"] == 16;
+        if items(&ledger["facts"]).iter().any(is_counted) { Ok(()) } else { Err(ledger["facts"].to_string()) }
+    })
+    .await;
+    let record = format!("request {}: 8 traces with 16 spans", text(&receipt["id"]));
+    let trail = until("the audit trail", TIMEOUT, || async {
+        let query = [("query", r#"{source="trine-audit"}"#)];
+        let trail =
+            cluster.http.get_with("/loki/api/v1/query_range", &query, &[("x-scope-orgid", "trine")]).await.text();
+        if trail.contains(&record) { Ok(trail) } else { Err(trail) }
+    })
+    .await;
+    let list = document(&cluster, "delete list --tenant a").await;
+    assert!(list["deletions"][0]["query_hash"].is_string(), "{list}");
+    for written in [trail, list.to_string(), receipt.to_string(), cluster.program(0).log()] {
+        assert!(!written.contains(SECRET), "{written}");
+    }
+    assert_seen(&cluster, "a", false).await;
+    assert_seen(&cluster, "b", true).await;
+}
+
+#[tokio::test]
+async fn only_the_scope_delete_of_the_tenant_deletes() {
+    let cluster = ready(Cluster::one(&[]).await).await;
+    let http = &cluster.http;
+    push_spans(http, "a", 1).await;
+    let mut tokens = Vec::new();
+    for scope in ["admin --tenant *", "read --tenant a", "write --tenant a", "delete --tenant b", "delete --tenant a"] {
+        let printed = trine(&cluster, &format!("admin token create t{} --scope {scope}", tokens.len()), 0, &[]).await;
+        tokens.push(printed.split_whitespace().find(|word| word.starts_with("trine_")).unwrap().to_owned());
+    }
+    admin(http, &tokens[0], Method::PATCH, "/admin/v1/settings", json!({"settings": {"access.mode": "required"}}))
+        .await;
+    until("required tokens", TIMEOUT, || async {
+        (http.get(PATH, &[]).await.status == 401).then_some(()).ok_or_else(String::new)
+    })
+    .await;
+    for (token, status) in tokens[1..].iter().zip([403_u16, 403, 403, 200]) {
+        let headers = [JSON, ("x-scope-orgid", "a"), ("authorization", &*format!("Bearer {token}"))];
+        let answer = http.post(PATH, &headers, json!({"signal": "traces", "query": QUERY}).to_string().into()).await;
+        assert_eq!([answer.status, http.get_with(PATH, &[], &headers).await.status], [status; 2], "{}", answer.text());
+        assert!(status == 403 || answer.json()["amount"]["traces"] == 8, "{}", answer.text());
+    }
+}
+
+#[tokio::test]
+async fn a_restore_repeats_a_later_deletion_of_traces() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path().display();
+    let old = ready(Cluster::one(&["cluster.shards=2"]).await).await;
+    fill(&old).await;
+    trine(&old, &format!("backup create --to {dir}"), 0, &["done"]).await;
+    let before = jiff::Timestamp::from_millisecond(now_ms()).unwrap();
+    trine(&old, &format!("delete traces {QUERY} --tenant a"), 0, &["until you remove them"]).await;
+    trine(&old, "backup create", 0, &["done"]).await;
+    drop(old);
+    for (flags, has_secret) in [("", false), (" --skip-deletion all", true)] {
+        let new = Cluster::one(&["cluster.shards=1"]).await;
+        let done = document(&new, &format!("backup restore --from {dir} --at {before}{flags}")).await;
+        assert!(done["deletions"][0]["signal"] == "traces" && !done.to_string().contains(SECRET), "{done}");
+        assert_seen(&new, "a", has_secret).await;
+    }
+}
+
+#[tokio::test]
+async fn the_command_deletes_series_lines_and_traces() {
+    let cluster = ready(Cluster::one(&["metrics.admin_api=true"]).await).await;
+    let point = |n: u32| {
+        json!({"timeUnixNano": now_ns().to_string(), "asDouble": 1,
+            "attributes": [{"key": "n", "value": {"stringValue": n.to_string()}}]})
+    };
+    let points: Value = (0..101).map(point).collect();
+    let gauge = json!({"name": "user", "gauge": {"dataPoints": points}});
+    let body = json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [gauge]}]}]}).to_string();
+    cluster.http.post("/v1/metrics", &[JSON], body.into()).await.success().unwrap();
+    trine(&cluster, "delete metrics user --dry-run", 0, &["101 series", "needs --force"]).await;
+    trine(&cluster, "delete metrics user", 1, &["101 series", "--force"]).await;
+    trine(&cluster, "delete metrics user --force", 0, &["101 series", "cannot be cancelled"]).await;
+    assert_eq!(cluster.http.json("/api/v1/query", &[("query", "user")]).await["data"]["result"], json!([]));
+
+    push(&cluster, "first").await;
+    push(&cluster, "second").await;
+    let file = cluster.dir().join("query.txt");
+    std::fs::write(&file, "\u{feff}{app=~\"a.+\"}\r\n  |= \"first\"\r\n").unwrap();
+    let by_file = format!("delete logs --file {}", file.display());
+    trine(&cluster, &format!("{by_file} --end -1h"), 1, &["nothing matches"]).await;
+    let receipt = document(&cluster, &by_file).await;
+    assert_eq!((&receipt["amount"], lines(&cluster).await), (&json!({"lines": STREAMS}), [0, STREAMS]));
+    assert!(receipt["copies"]["outside"].to_string().contains("the query"), "{receipt}");
+    trine(&cluster, &format!("delete cancel {}", text(&receipt["id"])), 0, &["cancelled"]).await;
+    assert_eq!(lines(&cluster).await, [STREAMS; 2]);
+
+    fill(&cluster).await;
+    std::fs::write(&file, "1,2,3,4\n5 6 7 8\nff\n").unwrap();
+    let mut by_input = super::trine(cluster.first(), &["delete", "traces", "-", "--tenant", "a"]);
+    let done = by_input.stdin(File::open(&file).unwrap()).output().unwrap();
+    for part in ["Deleted 8 traces with 16 spans", "Not found", "Cancel until", "is gone by"] {
+        assert!(done.status.success() && String::from_utf8_lossy(&done.stdout).contains(part), "{part}: {done:?}");
+    }
+    assert_seen(&cluster, "a", false).await;
+}
