@@ -195,7 +195,7 @@ mod tests {
         Err(Error::Io(std::io::Error::other("the connection was reset")))
     }
 
-    /// What is passed on of a node's replies: frames and shards, and the shards that are to be asked for again.
+    /// Passes on the frames and shards of a node's replies. Returns the shards to ask again.
     async fn forwarded(replies: Vec<Result<Reply>>) -> (usize, Vec<u32>, Vec<u32>) {
         forwarded_stream(futures::stream::iter(replies).boxed()).await
     }

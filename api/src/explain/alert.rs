@@ -14,7 +14,7 @@ const LABELS_MAX: usize = 64;
 /// An alert becomes active some time after its trouble has begun.
 const LEAD_MS: i64 = 120_000;
 const RANGE_MS_MIN: i64 = 300_000;
-/// Of an old alert, the first hours are explained.
+/// Longest default range. An older alert gets its first hours.
 const RANGE_MS_MAX: i64 = 4 * 3_600_000;
 
 /// Returns the subject, and the time since the alert began if it is active.

@@ -30,7 +30,7 @@ const SURPRISE_MIN: f64 = 3.0;
 /// With a larger share of all rows, the selected ones are compared with themselves in the baseline.
 const SELECTED_SHARE_MAX: f64 = 0.95;
 
-/// How far the selected rows are from where the trouble begins.
+/// The relation of the selected rows to the origin of the trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Origin,

@@ -1,4 +1,4 @@
-//! What the usual names of labels and attributes tell about their values.
+//! Recognises services, places, outcomes and ids by the usual names of their labels.
 
 /// Labels of logs and metrics that name a service, the likeliest first.
 pub const SERVICE_LABELS: &[&str] =

@@ -14,7 +14,7 @@ const SAME_SIGNAL: f64 = 0.9;
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub(super) finding: Finding,
-    /// Of a probe's candidates with one key, only the best stays.
+    /// Identifies equal candidates of a probe. Only the best one stays.
     pub(super) key: String,
     /// Whether its values cover most of the difference.
     pub(super) leads: bool,

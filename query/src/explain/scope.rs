@@ -19,7 +19,7 @@ pub(super) const SERVICES_MAX: usize = 50;
 /// Labels that are searched for a service if no usual one has it.
 const LABELS_MAX: usize = 30;
 
-/// What a question is about. The labels of an alert narrow its query.
+/// The subject of a question. The labels of an alert narrow its query.
 #[derive(Clone, Debug)]
 pub enum Subject {
     Service(String),

@@ -5,7 +5,7 @@ const CHANGE_MIN: f64 = 0.1;
 /// Steps of the baseline that give a spread.
 const BASELINE_STEPS_MIN: usize = 8;
 
-/// How clear a shift must be.
+/// Thresholds of a shift.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bar {
     spreads: f64,

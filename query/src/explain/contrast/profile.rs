@@ -1,4 +1,4 @@
-//! How often each value occurs in some spans or lines. Many rows are sampled, so a profile only finds candidates.
+//! Counts of each value in some spans or lines. Many rows are sampled, so a profile only finds candidates.
 use std::collections::{BTreeMap, BTreeSet};
 
 use trine_store::model::Value;
