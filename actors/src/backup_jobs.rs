@@ -50,8 +50,9 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
             }
             !task.is_finished()
         });
-        for (id, kind) in
-            meta.open_tasks().filter(|(id, kind)| is_wanted(id) && !matches!(kind, TaskKind::Split { .. }))
+        for (id, kind) in meta
+            .open_tasks()
+            .filter(|(id, kind)| is_wanted(id) && !matches!(kind, TaskKind::Split { .. } | TaskKind::Keep { .. }))
         {
             let start = || tasks.spawn(carry_out(context.clone(), id.to_owned(), kind.clone()));
             running.entry(id.to_owned()).or_insert_with(start);
@@ -79,7 +80,7 @@ async fn carry_out(context: Arc<NodeContext>, id: String, kind: TaskKind) {
         TaskKind::Backup { to, .. } => backup::make(&context, &id, to).await,
         TaskKind::Verify { from, backup } => verify::on_request(&context, &id, from, backup.clone()).await,
         TaskKind::Restore { from, backup, .. } => Ok(restore::watch(&context, &id, (from, backup)).await),
-        TaskKind::Split { .. } => return,
+        TaskKind::Split { .. } | TaskKind::Keep { .. } => return,
     };
     let outcome = done.unwrap_or_else(|error| Outcome { problems: vec![error.to_string()], ..Outcome::default() });
     match &outcome.problems[..] {

@@ -16,6 +16,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
+use trine_query::drop_rules::{CompiledDrops, TenantDrops};
+use trine_query::rules::group::{Language, Rule};
 use trine_raft::{Address, Credentials, CredentialsError, Group, GroupId, Multi, NodeId, OwnCertificate, PeerBook};
 use trine_store::model::{Demotions, SLOTS, Slot, Spreads};
 use trine_store::shard::ShardView;
@@ -60,6 +62,7 @@ pub(crate) struct MetaGroup {
     pub(crate) spreads: watch::Receiver<Spreads>,
     /// Demoted labels in `state`, in the form that writers use.
     pub(crate) demotions: watch::Receiver<Demotions>,
+    pub(crate) drops: CompiledDrops,
 }
 
 /// The node's write-ahead log.
@@ -68,6 +71,15 @@ pub(crate) struct NodeLog {
     pub(crate) wal: Wal,
     /// Streams that recovery found damaged, and their losses.
     pub(crate) corrupt_streams: BTreeMap<u64, String>,
+}
+
+/// The selectors that a node's surfaces note for the usage report.
+pub trait UsageNotes: Send + Sync {
+    /// Counts one evaluation of a group.
+    fn note_rules(&self, tenant: &str, language: Language, rules: &[Rule]);
+
+    /// Returns the notes of a tenant as a document.
+    fn tell(&self, tenant: &str) -> Vec<u8>;
 }
 
 /// The context that all services of a node hold.
@@ -111,6 +123,7 @@ pub(crate) struct NodeContext {
     /// Tells other nodes of the use of tokens here.
     pub(crate) access: OnceLock<TellAccess>,
     pub(crate) queries: OnceLock<TellQueries>,
+    pub(crate) notes: OnceLock<Arc<dyn UsageNotes>>,
     /// Damage that was found on this node.
     pub(crate) healing: Healing,
     /// Turns true when the node is asked to stop. It leads nothing and is not ready from then on, but answers every request.
@@ -167,6 +180,7 @@ impl NodeContext {
             work: Mutex::default(),
             access: OnceLock::new(),
             queries: OnceLock::new(),
+            notes: OnceLock::new(),
             healing,
             leaving: watch::Sender::new(false),
             leaving_unix_ms: OnceLock::new(),
@@ -201,6 +215,13 @@ impl NodeContext {
     /// The metadata as of the last applied entry; empty before the node belongs to a cluster.
     pub(crate) fn meta(&self) -> Arc<MetaState> {
         self.meta.get().map_or_else(|| self.empty_meta.clone(), |m| m.state.borrow().clone())
+    }
+
+    /// Drop rules of a tenant, in the form that writers use.
+    pub(crate) fn drops(&self, tenant: &str) -> Option<Arc<TenantDrops>> {
+        let meta = self.meta.get()?;
+        let savings = meta.state.borrow().savings.of(tenant)?.clone();
+        meta.drops.of(tenant, &savings)
     }
 
     /// Log index up to which this node has applied the metadata.

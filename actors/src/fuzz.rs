@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message;
 use trine_collect::names::NameScheme;
 use trine_collect::relabel::{self, LabelPairs, Rule};
+use trine_query::savings::{Change, KeepRule};
 use trine_store::model::{SLOTS, Slot};
 use trine_store::shard::{Conflict, PartOutcome};
 
@@ -175,6 +176,10 @@ fn logs() -> [Vec<Command>; 2] {
         Command::ConfigureNode { node: 1, options: meta::NodeOptions::default() },
         Command::SetLeaders { leaders: [(0, 1)].into() },
         Command::UseNewDefaults,
+        Command::ChangeSavings {
+            tenant: "t".to_owned(),
+            change: Change::AddKeep(KeepRule { name: "n".to_owned(), traces: "{}".to_owned(), ..KeepRule::default() }),
+        },
         Command::SetView { tenant: "t".to_owned(), id: "i".to_owned(), view: Some(meta::SavedView::default()) },
         Command::ChangeTier(meta::TierChange::Enable { folder: "/f".to_owned() }),
         Command::ChangeTier(meta::TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }),

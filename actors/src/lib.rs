@@ -46,6 +46,7 @@ pub mod tier;
 pub use balancer::majority::{MajorityLoss, Missing};
 pub use cluster::{Cluster, blocks};
 pub use config::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
+pub use context::UsageNotes;
 pub use error::wire_text::Refusal;
 pub use error::{Error, PeerError, WriteError};
 #[cfg(debug_assertions)]

@@ -15,6 +15,7 @@ mod origins;
 mod replace;
 mod restore;
 mod rules;
+mod savings;
 mod scale_in;
 mod settings;
 mod splits;
@@ -43,6 +44,7 @@ pub use operations::{
 pub use origins::{Aside, Origin, Recovery, Source};
 pub use restore::{NewRestore, Restored};
 pub use rules::{StoredGroup, StoredGroups};
+pub use savings::SavingsTable;
 pub use settings::{
     AttributeAction, AttributeRule, BlockedQuery, ChangeRecord, ChangeState, DocumentError, ImportError,
     ImportedLimits, LimitsSource, LogSettings, NewValues, OtlpRules, Row, Setting, SettingError, SettingValue,

@@ -53,6 +53,8 @@ pub(crate) struct ClusterScatter {
     session: Option<Arc<Session>>,
     /// Shards that the request has given up already.
     left_out: Vec<u32>,
+    /// Name under which local fragments wait for the pool, in the place of their tenant's.
+    queue: Option<Arc<str>>,
 }
 
 impl ClusterScatter {
@@ -60,7 +62,12 @@ impl ClusterScatter {
         let threads = context.config.pool_threads;
         let pool = QueryPool::new(threads * 2, threads * QUERIES_WAITING, threads);
         let segments = SegmentCache::new(context.budget.shares.segments);
-        Self { context, pool, segments, covers: Arc::default(), session: None, left_out: Vec::new() }
+        Self { context, pool, segments, covers: Arc::default(), session: None, left_out: Vec::new(), queue: None }
+    }
+
+    /// The same for long work in the background. Its local fragments take none of their tenant's slots of the pool.
+    pub(crate) fn in_background(&self) -> Self {
+        Self { queue: Some("~background".into()), ..self.clone() }
     }
 
     /// The same for queries that share their read points. They see every write that was acknowledged before this call.

@@ -4,6 +4,7 @@
 //! The table is in the metadata (`meta::SettingsTable`). While there is none, the files of all nodes count together
 //! (`declared`).
 mod estimate;
+mod hold;
 mod notice;
 mod trail;
 
@@ -47,6 +48,7 @@ pub(crate) fn founding_rows(config: &ClusterConfig) -> Option<SettingsRows> {
 pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
     let (known, indexes) = (BTreeMap::new(), BTreeMap::new());
     let mut keeper = Keeper {
+        started_ms: context.started_unix_ms,
         context,
         expiry,
         known,
@@ -72,6 +74,8 @@ struct Keeper {
     /// Log index up to which each node had applied the metadata when it was asked.
     indexes: BTreeMap<u64, u64>,
     asked: Option<Instant>,
+    /// Unix ms from which keep rules have a day to catch up.
+    started_ms: u64,
     /// Time since which this leader of the metadata waits for nodes that are about to join.
     waits_since: Option<Instant>,
     /// Whether the differences between this node's file and the table were logged.
@@ -110,6 +114,10 @@ impl Keeper {
         {
             trail::keep(own_tenant, streams, ages, Arc::make_mut(&mut rules));
         }
+        let ages = ages.zip(now_ms).and_then(|(ages, now_ms)| self.held(&meta, ages, &mut rules, now_ms));
+        if let Some(now_ms) = now_ms.filter(|_| meta.is_unconfirmed()) {
+            self.started_ms = now_ms;
+        }
         self.expiry.set(ages.map(Arc::<RetentionPeriods>::new).zip(now_ms), rules, meta.next_replica);
         if let Some(table) = &meta.settings
             && !std::mem::replace(&mut self.told, true)
@@ -121,8 +129,29 @@ impl Keeper {
             _ if !leads => self.waits_since = None,
             None if meta.level > Level::FIRST => self.start_table(&meta, &members).await,
             None => {}
-            Some(table) => self.enforce(table, now_ms).await,
+            Some(table) => {
+                self.enforce(table, now_ms).await;
+                self.forget_drops(&meta, now_ms).await;
+            }
         }
+    }
+
+    /// The retention with the time that keep rules need. `None` while nothing should expire.
+    fn held(
+        &self,
+        meta: &MetaState,
+        mut ages: RetentionPeriods,
+        streams: &mut Arc<RulesByTenant>,
+        now_ms: u64,
+    ) -> Option<RetentionPeriods> {
+        let hold = hold::Hold { copied_ms: self.expiry.copied_ms.load_full(), started_ms: self.started_ms, now_ms };
+        for (tenant, own) in meta.savings.iter() {
+            if hold.is_learning(tenant, &own.keep, streams) {
+                return None;
+            }
+            hold.apply(tenant, &own.keep, &mut ages, streams);
+        }
+        Some(ages)
     }
 
     /// Asks the other nodes for their settings and clocks.
@@ -158,6 +187,14 @@ impl Keeper {
         match self.context.meta_propose(&Command::StartSettings { rows }).await {
             Ok(_) => info!(nodes = meta.nodes.len(), "the cluster has settings now; files no longer count for them"),
             Err(error) => warn!(error = chain(&error), "the cluster's settings could not be written, trying again"),
+        }
+    }
+
+    /// Removes ended drop rules whose time has expired.
+    async fn forget_drops(&self, meta: &MetaState, now_ms: Option<u64>) {
+        let Some(command) = now_ms.and_then(|now_ms| meta.forget_expired_drops(now_ms)) else { return };
+        if let Err(error) = self.context.meta_propose(&command).await {
+            warn!(error = chain(&error), "ended drop rules could not be removed, trying again");
         }
     }
 

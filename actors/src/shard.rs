@@ -24,6 +24,7 @@ mod merger;
 mod pool;
 mod proposer;
 mod registers;
+mod remnants;
 mod repair;
 mod replica;
 mod reply;

@@ -18,7 +18,7 @@ pub(crate) use cookie::routes;
 use trine_protocol::headers::merge_equal;
 
 use crate::credentials::{
-    AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short,
+    AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, TokenName, short,
 };
 use crate::error::{ApiError, Family};
 use crate::request::connection::Connection;
@@ -30,8 +30,8 @@ use rules::is_change;
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
 
-/// Paths below which changes are recorded in every mode.
-const ALWAYS_RECORDED: [&str; 3] = ["/admin/v1/tokens", "/admin/v1/settings", "/trine/v1/deletions"];
+/// Paths below which changes are recorded in every mode, as are all that need the scope for deletions.
+const ALWAYS_RECORDED: [&str; 3] = ["/admin/v1/tokens", "/admin/v1/settings", "/trine/v1/keep"];
 
 /// Status in the record of a request that ended without an answer, as in the logs of nginx.
 const NO_ANSWER: u16 = 499;
@@ -68,7 +68,8 @@ pub(crate) async fn layer<F: Future<Output = Response>>(
         _ if rule == Rule::Open => return next(request).await,
         AccessMode::Off => {
             // A cluster stores nothing of its own until an operator configures it or deletes data.
-            let is_recorded = changes && ALWAYS_RECORDED.iter().any(|start| path.starts_with(start));
+            let is_recorded =
+                changes && (rule == Rule::Delete || ALWAYS_RECORDED.iter().any(|start| path.starts_with(start)));
             let record = is_recorded.then(|| recorded(&table, &request, from, api.now_ns()));
             return run(&api, next, request, record).await;
         }
@@ -96,7 +97,12 @@ pub(crate) async fn layer<F: Future<Output = Response>>(
     let admitted =
         check::admit(&table, rule, request.headers_mut(), certified.as_ref(), now_ms, require_tenant).map(|holder| {
             holder.uses.note(now_ms, from);
-            if matches!(rule, Rule::Admin | Rule::AnyToken | Rule::Rules) && table.mode == AccessMode::Required {
+            if rule == Rule::Read {
+                request.extensions_mut().insert(TokenName(holder.name.clone()));
+            }
+            if matches!(rule, Rule::Admin | Rule::AnyToken | Rule::Rules | Rule::Delete)
+                && table.mode == AccessMode::Required
+            {
                 // Such a route checks the token once more if it shows a tenant's data.
                 request.extensions_mut().insert(holder.clone());
             }

@@ -9,6 +9,8 @@ mod limits;
 mod log_policy;
 mod read;
 mod rules;
+mod savings;
+mod usage;
 mod views;
 
 use std::sync::Arc;
@@ -22,6 +24,8 @@ pub use limits::{OverRate, TenantLimits};
 pub use log_policy::{AttributeRule, BlockedQuery, LogPolicy, OtlpRules, Place};
 pub use read::Read;
 pub use rules::{BacktestEvent, NotStored, Rules};
+pub use savings::SavingsRules;
+pub use usage::{BlockShare, Usage};
 pub use views::Views;
 
 /// One cluster, with a handle for each task; cheap to clone.
@@ -34,12 +38,16 @@ pub struct Backend {
     pub blocks: Arc<dyn Blocks>,
     pub deletions: Arc<dyn Deletions>,
     pub rules: Arc<dyn Rules>,
+    pub savings: Arc<dyn SavingsRules>,
+    pub usage: Arc<dyn Usage>,
     pub views: Arc<dyn Views>,
 }
 
 impl Backend {
     /// Takes all handles from one value.
-    pub fn new<T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules + Views>(cluster: Arc<T>) -> Self {
+    pub fn new<T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules + SavingsRules + Usage + Views>(
+        cluster: Arc<T>,
+    ) -> Self {
         Self {
             ingest: cluster.clone(),
             read: cluster.clone(),
@@ -48,6 +56,8 @@ impl Backend {
             blocks: cluster.clone(),
             deletions: cluster.clone(),
             rules: cluster.clone(),
+            savings: cluster.clone(),
+            usage: cluster.clone(),
             views: cluster,
         }
     }

@@ -15,5 +15,9 @@ pub(crate) use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 #[derive(Clone, Debug)]
 pub(crate) struct CertifiedNames(pub(crate) Arc<[String]>);
 
+/// Name of the token with which a request reads.
+#[derive(Clone, Debug)]
+pub(crate) struct TokenName(pub(crate) Arc<str>);
+
 /// Reason of a node that has the metadata, but does not know the tokens in it yet.
 pub(crate) const READING_TOKENS: &str = "reading the cluster's tokens";

@@ -1,6 +1,8 @@
 //! `/trine/v1/explain`: reads the subject and the times, and runs Explain within the tenant's limits.
 mod alert;
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -60,7 +62,7 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
         _ => (Subject::Service(text.to_owned()), None),
     };
     let (scatter, ctx, limits) = (call.scatter(), &call.context(Some(TIMEOUT_MS)), inner_queries::limits(call.into())?);
-    let guard = &Limits { call, ctx, oldest_line_ns: limits.oldest_line_ns };
+    let guard = &Limits { call, ctx, oldest_line_ns: limits.oldest_line_ns, dropped: Mutex::default() };
     let request = Request {
         subject,
         times: times(call, usual)?,
@@ -69,7 +71,13 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
         guard,
     };
     let listed = call.api.running().enter(&call.tenant, "explain", &format!("{kind}={text}"));
-    let (mut explanation, completeness) = listed.run(explain::explain(&scatter, ctx, &request)).await?;
+    let (mut explanation, mut completeness) = listed.run(explain::explain(&scatter, ctx, &request)).await?;
+    guard
+        .dropped
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .iter()
+        .for_each(|text| completeness.note(text.clone()));
     explanation.findings.iter_mut().filter(|_| !has_plots).for_each(|finding| finding.plot = None);
     Ok((explanation, completeness))
 }
@@ -95,6 +103,8 @@ struct Limits<'a> {
     call: &'a Call,
     ctx: &'a QueryContext,
     oldest_line_ns: i64,
+    /// Warnings of the queries about drop rules, whose start or end may be the very difference.
+    dropped: Mutex<BTreeSet<String>>,
 }
 
 impl Guard for Limits<'_> {
@@ -110,6 +120,8 @@ impl Guard for Limits<'_> {
                 Signal::Metrics => Language::PromQl,
                 Signal::Spans => Language::TraceQl,
             };
+            let dropped = self.call.dropped(language, query, || (range.start_ms, range.end_ms));
+            self.dropped.lock().unwrap_or_else(PoisonError::into_inner).extend(dropped);
             inner_queries::check(self.call.into(), self.ctx, (language, query), range.ns()).await
         })
     }

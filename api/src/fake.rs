@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "only tests run this")]
 mod admin;
 pub mod rules;
+pub mod savings;
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -10,6 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
+use trine_query::drop_rules::{CompiledDrops, Dropped, TenantDrops};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::memory::QueryMemory;
 use trine_query::run_fragment;
@@ -23,9 +25,10 @@ use trine_store::shard::{PartOutcome, ShardView};
 use trine_store::tsdb::{self, MetricsHead, MetricsView};
 
 use self::rules::StoredRules;
+use self::savings::StoredSavings;
 use crate::backend::{
-    Election, FoundTraces, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles,
-    WriteError,
+    BlockShare, Election, FoundTraces, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart,
+    TenantLimits, Troubles, Usage, WriteError,
 };
 
 /// Number of the shards of [`heads`].
@@ -133,11 +136,15 @@ pub struct Cluster {
     pub election: Mutex<Election>,
     /// Labels that samples lose.
     pub demotions: Mutex<Vec<Demotion>>,
+    drops: CompiledDrops,
+    /// Facts that rules have dropped.
+    pub dropped: Mutex<u64>,
     pub troubles: Mutex<Troubles>,
     /// Deletions so far.
     pub deleted: Mutex<Vec<Deletion>>,
     pub deleted_traces: Mutex<Vec<FoundTraces>>,
     pub rules: StoredRules,
+    pub savings: StoredSavings,
     /// Amount that tenants may still send; a request passes while it is not negative. `None`: no limit.
     pub allowance: Mutex<Option<i64>>,
     /// Limits of all tenants.
@@ -163,10 +170,13 @@ impl Cluster {
             queries,
             election: Mutex::new(Election::Elected),
             demotions: Mutex::default(),
+            drops: CompiledDrops::default(),
+            dropped: Mutex::default(),
             troubles: Mutex::default(),
             deleted: Mutex::default(),
             deleted_traces: Mutex::default(),
             rules: StoredRules::default(),
+            savings: StoredSavings::default(),
             allowance: Mutex::default(),
             limits: Mutex::default(),
             policies: Mutex::default(),
@@ -183,6 +193,7 @@ impl Cluster {
         self.deleted.lock().unwrap().clear();
         self.deleted_traces.lock().unwrap().clear();
         self.rules.stored.lock().unwrap().clear();
+        self.savings.tenants.lock().unwrap().clear();
         *self.spreads.lock().unwrap() = Spreads::none();
     }
 }
@@ -248,6 +259,14 @@ impl Ingest for Cluster {
 
     fn demotions(&self, tenant: &str) -> Option<TenantDemotions> {
         Demotions::new(&self.demotions.lock().unwrap()).of(tenant)
+    }
+
+    fn drops(&self, tenant: &str) -> Option<Arc<TenantDrops>> {
+        self.drops.of(tenant, self.savings.tenants.lock().unwrap().get(tenant)?)
+    }
+
+    fn count_dropped(&self, _tenant: &str, _signal: Signal, dropped: &Dropped) {
+        *self.dropped.lock().unwrap() += dropped.by_rule.iter().map(|(_, facts)| facts).sum::<u64>();
     }
 
     fn retention_ms(&self, tenant: &str, _signal: Signal) -> Option<i64> {
@@ -331,6 +350,18 @@ impl Read for Cluster {
 
     fn serves_mcp(&self) -> bool {
         true
+    }
+}
+
+/// One node without blocks.
+#[async_trait]
+impl Usage for Cluster {
+    async fn notes_of_others(&self, _tenant: &str) -> Vec<(String, Option<Vec<u8>>)> {
+        Vec::new()
+    }
+
+    async fn block_shares(&self, _tenant: &str) -> Vec<BlockShare> {
+        Vec::new()
     }
 }
 

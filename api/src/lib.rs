@@ -4,9 +4,10 @@
 //! functions from bytes to parts. [`error`] maps errors to statuses.
 //!
 //! ```text
-//! server access credentials                listeners; the rights of routes; tokens
+//! server access credentials                listeners, with syslog; the rights of routes; tokens
 //! mcp                                      tools for assistants, over the queries of the protocols
-//! prom loki tempo otlp receivers syslog    one protocol each
+//! savings                                  kept traces, usage and drop rules
+//! prom loki tempo otlp receivers           one protocol each
 //! admin ruler ui                           the admin REST; stored rules; the web UI
 //! explain                                  differences from the time before
 //! ingest request                           checks of writes; the steps around every request
@@ -37,9 +38,9 @@ pub mod prom;
 pub mod receivers;
 pub mod request;
 mod ruler;
+pub mod savings;
 pub mod server;
 mod state;
-pub mod syslog;
 pub mod tempo;
 pub mod text;
 mod ui;

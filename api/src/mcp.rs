@@ -16,6 +16,7 @@ mod series;
 mod tools;
 mod trace;
 mod tree;
+mod usage;
 
 use axum::Router;
 use axum::extract::{Request, State};

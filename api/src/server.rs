@@ -7,6 +7,7 @@ mod drain;
 pub(crate) mod grpc;
 mod listen;
 mod not_found;
+pub mod syslog;
 mod tls;
 
 use std::sync::Arc;
@@ -34,7 +35,7 @@ use crate::request::reply;
 use crate::ruler::{shown_rules, silences};
 use crate::state::Api;
 use crate::ui::{self, home, links};
-use crate::{access, explain, loki, mcp, otlp, prom, receivers, tempo};
+use crate::{access, explain, loki, mcp, otlp, prom, receivers, savings, tempo};
 
 /// Every API path of every protocol: the main port, and again where Loki, Tempo and Mimir clients expect it.
 pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
@@ -52,6 +53,7 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(links::routes())
         .merge(explain::routes())
         .merge(admin::deletions::routes())
+        .merge(savings::routes())
         .merge(silences::routes())
         .merge(access::routes());
     let port = Port { api: api.clone(), has_ui: true };

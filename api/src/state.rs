@@ -2,6 +2,7 @@
 pub(crate) mod growths;
 pub(crate) mod last_refusals;
 pub(crate) mod latest;
+pub(crate) mod notes;
 pub(crate) mod notifications;
 mod running;
 pub(crate) mod slow;
@@ -22,11 +23,14 @@ use trine_store::shard::PartOutcome;
 use self::growths::Growths;
 use self::last_refusals::LastRefusals;
 use self::latest::Latest;
+use self::notes::Notes;
 use self::notifications::Notifications;
 use self::running::RunningQueries;
 use self::tails::Places;
 use self::tenant_config::LimitedConfigs;
-use crate::backend::{Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, ShardPart, Views};
+use crate::backend::{
+    Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, SavingsRules, ShardPart, Usage, Views,
+};
 use crate::config::ApiConfig;
 use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TOKENS, RefusedRequests};
 use crate::decode::budget::Budget;
@@ -69,6 +73,7 @@ struct Inner {
     configs: LimitedConfigs,
     tails: Places,
     running: RunningQueries,
+    notes: Notes,
     last_refusals: LastRefusals,
     ledger_rows: Latest<Vec<AdminLedgerRow>>,
 }
@@ -104,6 +109,7 @@ impl Api {
             configs: LimitedConfigs::default(),
             tails: Places::default(),
             running: RunningQueries::default(),
+            notes: Notes::default(),
             last_refusals: LastRefusals::default(),
             ledger_rows: Latest::default(),
         }))
@@ -137,8 +143,20 @@ impl Api {
         &*self.0.backend.rules
     }
 
+    pub(crate) fn savings(&self) -> &dyn SavingsRules {
+        &*self.0.backend.savings
+    }
+
     pub(crate) fn views(&self) -> &dyn Views {
         &*self.0.backend.views
+    }
+
+    pub(crate) fn usage(&self) -> &dyn Usage {
+        &*self.0.backend.usage
+    }
+
+    pub(crate) fn notes(&self) -> &Notes {
+        &self.0.notes
     }
 
     pub fn running(&self) -> &RunningQueries {

@@ -92,7 +92,7 @@ enum AdminCommand {
     Blocks(blocks::BlocksFlags),
     /// Show or control the tier that keeps old blocks in a bucket.
     Tier(tier::TierFlags),
-    /// Show which metrics and labels have the most series. Also shows those that grow.
+    /// Show the metrics and labels with the most series or growth.
     Cardinality(cardinality::CardinalityFlags),
     /// Show, add and end label demotions. A demoted label is removed from the incoming samples of a metric.
     Demotions(demotion::DemotionsFlags),

@@ -13,6 +13,7 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use trine_protocol::tenant::TENANT_HEADER;
 use trine_protocol::text::columns::printable;
+use trine_protocol::usage::IGNORE_USAGE_HEADER;
 
 use self::sign_in::SignIn;
 use self::url::{server_url, url_in};
@@ -81,7 +82,7 @@ pub(crate) struct Answer {
     pub(crate) took: Duration,
     /// Shards that answered, such as `14/16`, unless all did.
     pub(crate) partial: Option<String>,
-    /// The reason why the first of the other shards is incomplete.
+    /// The first warning: about a missing shard, kept data or a drop rule.
     pub(crate) warning: Option<String>,
 }
 
@@ -159,6 +160,8 @@ pub(crate) struct Client {
     flag: &'static str,
     tenant: Option<String>,
     is_strict: bool,
+    /// Whether queries count as reads in the usage report.
+    is_reader: bool,
 }
 
 impl Client {
@@ -182,7 +185,7 @@ impl Client {
     /// A client of the node that `--url` names. The URL may have a password.
     pub(crate) fn with(url: &str, http: Http<'_>) -> Result<Self, Error> {
         let url = server_url(url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
-        Ok(Self { url, http: http.build()?, flag: "--url", tenant: None, is_strict: false })
+        Ok(Self { url, http: http.build()?, flag: "--url", tenant: None, is_strict: false, is_reader: true })
     }
 
     /// Text for a request that the node did not answer.
@@ -195,6 +198,11 @@ impl Client {
         Self { is_strict, ..self }
     }
 
+    /// The same client, whose queries do not count as reads.
+    pub(crate) fn ignoring_usage(self) -> Self {
+        Self { is_reader: false, ..self }
+    }
+
     /// The same client for a tenant. `None` is the tenant of requests that name none.
     pub(crate) fn for_tenant(&self, tenant: Option<&str>) -> Self {
         Self { tenant: tenant.filter(|name| !name.is_empty()).map(str::to_owned), ..self.clone() }
@@ -203,6 +211,7 @@ impl Client {
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.url));
         let request = if self.is_strict { request.header(STRICT_HEADER, "true") } else { request };
+        let request = if self.is_reader { request } else { request.header(IGNORE_USAGE_HEADER, "true") };
         match &self.tenant {
             Some(tenant) => request.header(TENANT_HEADER, tenant),
             None => request,

@@ -72,7 +72,7 @@ pub struct CompareFlags {
     /// Files with one query a line.
     #[arg(long, value_name = "FILE", num_args = 1.., group = "inputs")]
     queries: Vec<PathBuf>,
-    /// Value of a variable. May be repeated.
+    /// Value of a variable. Repeatable.
     #[arg(long = "var", value_name = "NAME=VALUE", value_parser = assignment)]
     variables: Vec<(String, String)>,
     /// Start of the range [default: an hour before its end].
@@ -87,7 +87,7 @@ pub struct CompareFlags {
     /// Share by which numbers may differ.
     #[arg(long, value_name = "SHARE", default_value = "1e-9", value_parser = share)]
     tolerance: f64,
-    /// Label to leave out of both answers. May be repeated.
+    /// Label to leave out of both answers. Repeatable.
     #[arg(long = "ignore-label", value_name = "NAME")]
     ignored_labels: Vec<String>,
     /// Print the report as JSON.
@@ -108,7 +108,7 @@ pub struct CompareFlags {
     /// Tenant in the old system.
     #[arg(long, value_name = "TENANT", help_heading = OLD)]
     old_tenant: Option<String>,
-    /// Header, as `Name: value`. May be repeated.
+    /// Header, as `Name: value`. Repeatable.
     #[arg(long, value_name = "HEADER", help_heading = OLD)]
     old_header: Vec<String>,
     /// File with a token, or the password of --old-user.

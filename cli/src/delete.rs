@@ -3,11 +3,12 @@ mod text;
 
 use std::io::Read;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use reqwest::{Method, RequestBuilder};
-use serde::de::DeserializeOwned;
+use reqwest::Method;
 use trine_protocol::deletions::{DeletionList, NewDeletion, Receipt};
+use trine_store::limits::DeleteTraces;
 
 use crate::client::block_on;
 use crate::client::connection::Connection;
@@ -19,6 +20,9 @@ use crate::rules::node::Node;
 
 const DELETIONS: &str = "/trine/v1/deletions";
 const INPUT_BYTES_MAX: usize = 1 << 20;
+/// Parts that are removed at a time. They leave the tenant room for other requests.
+const OPEN_PARTS_MAX: usize = 3;
+const POLL: Duration = Duration::from_secs(1);
 
 const EXAMPLES: &str = "Examples:
   trine delete traces '{span.user=7}' --dry-run
@@ -77,6 +81,9 @@ struct Selection {
     /// Allow large amounts.
     #[arg(long)]
     force: bool,
+    /// Also erase expired data if nothing else matches.
+    #[arg(long)]
+    expired: bool,
     /// Print the receipt as JSON.
     #[arg(long)]
     json: bool,
@@ -89,7 +96,7 @@ pub fn run(flags: &DeleteFlags) -> Result<(), Error> {
         DeleteCommand::Logs(selection) => delete(&node, "logs", selection),
         DeleteCommand::Traces(selection) => delete(&node, "traces", selection),
         DeleteCommand::List { json } => {
-            let list: DeletionList = ask(&node, node.get(DELETIONS))?;
+            let list: DeletionList = node.ask_new_route("delete", node.get(DELETIONS))?;
             out::document(*json, &list, || text::table(&list.deletions))
         }
         DeleteCommand::Cancel { id, force } => {
@@ -103,29 +110,63 @@ pub fn run(flags: &DeleteFlags) -> Result<(), Error> {
 
 fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error> {
     let now_ms = now_ms();
-    let new = NewDeletion {
+    let mut new = NewDeletion {
         start_ms: selection.start.map(|start| start.resolve(now_ms)),
         end_ms: selection.end.map(|end| end.resolve(now_ms)),
         dry_run: selection.dry_run,
         force: selection.force,
+        in_parts: true,
+        expired: selection.expired,
         ..deletion_of(signal, &selection.text()?)
     };
-    let receipt: Receipt = {
-        let _spinner = out::spinner(if new.dry_run { "counting" } else { "deleting" });
-        ask(node, node.request(Method::POST, DELETIONS).json(&new))?
-    };
-    out::document(selection.json, &receipt, || text::receipt(&receipt))?;
-    if receipt.amount.is_empty() && !new.dry_run {
+    if new.dry_run && signal != "metrics" && new.query.is_some() && new.start_ms.is_none() {
+        out::note(format_args!("Without --since, the deletion rewrites all blocks of {signal}."))?;
+    }
+    let mut ids = std::mem::take(&mut new.trace_ids).into_iter();
+    let (mut parts, mut has_deleted) = (Vec::new(), false);
+    loop {
+        new.trace_ids = ids.by_ref().take(DeleteTraces::IDS_MAX).collect();
+        let receipt: Receipt = {
+            let _spinner = out::spinner(if new.dry_run { "counting" } else { "deleting" });
+            wait_for_room(node, &parts)?;
+            node.ask_new_route("delete", node.request(Method::POST, DELETIONS).json(&new))?
+        };
+        has_deleted |= receipt.copies.is_some();
+        // The error below tells people of an empty receipt.
+        if has_deleted || new.dry_run || selection.json || !ids.as_slice().is_empty() {
+            let has_range = new.start_ms.or(new.end_ms).is_some();
+            out::document(selection.json, &receipt, || text::receipt(&receipt, has_range))?;
+        }
+        // Deleted traces are hidden, so the same query finds the next ones.
+        let has_more = receipt.has_more && !new.dry_run && !receipt.is_empty();
+        if !has_more && ids.as_slice().is_empty() {
+            break;
+        }
+        if has_more {
+            // New traces must not keep the command running.
+            new.end_ms = new.end_ms.or(Some(now_ms));
+        }
+        if receipt.cancel_until_ms.is_none() {
+            parts.extend(receipt.id);
+        }
+    }
+    if !has_deleted && !new.dry_run {
         let advice = "check the query, the times and --tenant, or see `trine delete list`";
         return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}")));
     }
     Ok(())
 }
 
-fn ask<T: DeserializeOwned>(node: &Node, request: RequestBuilder) -> Result<T, Error> {
-    let too_old = || Error::Query("`trine delete` needs a release after 0.2.0 on the node; check --url".to_owned());
-    let answer = block_on(node.find(request))?.ok_or_else(too_old)?;
-    serde_json::from_str(&answer).map_err(|error| node.unexpected(error))
+/// Waits until the shards are done with most of these requests, which have no cancel window.
+fn wait_for_room(node: &Node, parts: &[String]) -> Result<(), Error> {
+    let mut open = parts.len();
+    while open >= OPEN_PARTS_MAX {
+        std::thread::sleep(POLL);
+        let list: DeletionList = node.ask_new_route("delete", node.get(DELETIONS))?;
+        let own = list.deletions.iter().filter(|deletion| parts.contains(&deletion.id));
+        open = own.filter(|deletion| !matches!(deletion.state.as_str(), "erasing" | "removed")).count();
+    }
+    Ok(())
 }
 
 /// Reads a text without braces as a list of trace ids, because every TraceQL query has some.

@@ -38,7 +38,7 @@ pub struct ExplainFlags {
     /// Explain an alert.
     #[arg(long, value_name = "NAME")]
     alert: Option<String>,
-    /// Label of the alert. May be repeated.
+    /// Label of the alert. Repeatable.
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = label)]
     #[arg(conflicts_with_all = ["service", "promql", "logql", "traceql"])]
     labels: Vec<String>,

@@ -98,7 +98,7 @@ pub struct ExportFlags {
     /// Send the data to this receiver of remote write 2.0, Loki's push or OTLP over HTTP. A URL without a path gets the usual one.
     #[arg(long, value_name = "URL", conflicts_with = "output")]
     pub(crate) to: Option<reqwest::Url>,
-    /// Header for the receiver, such as `X-Scope-OrgID: team-a`. May be repeated.
+    /// Header for the receiver, such as `X-Scope-OrgID: team-a`. Repeatable.
     #[arg(long, value_name = "HEADER", requires = "to")]
     pub(crate) to_header: Vec<String>,
     #[command(flatten)]

@@ -42,8 +42,7 @@ const EXAMPLES: &str = "Examples:
   trine grafana --grafana-url http://127.0.0.1:3000 \\
     --grafana-token-file token.txt
 
-The command follows each link with the cluster's data, lists the results on standard error, and leaves out the links \
-that find nothing. Run it again when a tenant sends new kinds of data.";
+The command follows each link with the cluster's data, lists the results on standard error, and omits links that find nothing. Run it again when a tenant sends new kinds of data.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("output").args(["dir", "configmaps", "grafana_url"]).required(true))]
@@ -57,7 +56,7 @@ pub struct GrafanaFlags {
     /// Store everything in this Grafana, through its API.
     #[arg(long, value_name = "URL")]
     pub(crate) grafana_url: Option<String>,
-    /// File with the token of a service account of that Grafana. GRAFANA_TOKEN may have the token itself.
+    /// File with a Grafana service account's token. GRAFANA_TOKEN may have the token itself.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["dir", "configmaps"])]
     pub(crate) grafana_token_file: Option<PathBuf>,
     /// Base URL of any node.
@@ -72,10 +71,10 @@ pub struct GrafanaFlags {
     /// URL at which browsers reach the cluster, for links to Explain [default: --url].
     #[arg(long, value_name = "URL", value_parser = with_scheme)]
     pub(crate) ui_url: Option<String>,
-    /// Tenant that gets data sources, beside `default`. May be repeated [default: all tenants with data].
+    /// Tenant that gets data sources, beside `default`. Repeatable [default: all tenants with data].
     #[arg(long = "tenant", value_name = "TENANT")]
     pub(crate) tenants: Vec<String>,
-    /// Start of the data with which the links are tried.
+    /// Start of the data for trying the links.
     #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
     /// Environment variable of Grafana with a token for the cluster [default: TRINE_TOKEN if the cluster requires tokens].

@@ -56,8 +56,7 @@ The command reads OpenMetrics text, log lines in JSON, traces in OTLP's protobuf
 be compressed with gzip or zstd. An interrupted import continues when you run the command again. A second import \
 adds nothing.
 
-Exit status: 0 if everything was imported, 1 if the import was refused or some data is missing, 2 if the command \
-line is wrong.";
+The exit status is 1 if the import was refused or some data is missing.";
 
 #[derive(Debug, Args)]
 #[command(after_help = IMPORT_EXAMPLES, group = ArgGroup::new("input").required(true))]
@@ -86,13 +85,13 @@ pub struct ImportFlags {
     /// PromQL selectors, or one LogQL query or TraceQL search, for the old system [default: everything].
     #[arg(long = "match", value_name = "SELECTOR")]
     pub(crate) selectors: Vec<String>,
-    /// External label to leave out, such as `replica`. May be repeated.
+    /// External label to leave out, such as `replica`. Repeatable.
     #[arg(long = "drop-label", value_name = "NAME", conflicts_with_all = ["from_loki", "from_tempo"])]
     pub(crate) drop_labels: Vec<String>,
-    /// External label of --from-prometheus to add. May be repeated.
+    /// External label of --from-prometheus to add. Repeatable.
     #[arg(long = "keep-label", value_name = "NAME", conflicts_with_all = ["paths", "from_loki", "from_tempo"])]
     pub(crate) keep_labels: Vec<String>,
-    /// Access to the bucket, with a key of `[object_store]`. May be repeated.
+    /// Access to the bucket, with a key of `[object_store]`. Repeatable.
     #[arg(long, value_name = "KEY=VALUE", conflicts_with_all = ["from_prometheus", "from_loki", "from_tempo"])]
     pub(crate) object_store: Vec<String>,
     /// Read and check all data, show the counts, and send nothing. Needs no cluster.

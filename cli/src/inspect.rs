@@ -33,11 +33,11 @@ const BLOCK_EXAMPLES: &str = "Examples:
   trine inspect block --verify --top 20 FILE
   trine inspect block --json FILE | jq '.tenants[].sections'
 
-If the block is damaged, the command names the damaged section and its offset, and exits with status 1.";
+The command names a damaged section and its offset, and then exits with status 1.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum InspectWhat {
-    /// Show the contents of a block file of metrics, logs or traces. Works without a running node.
+    /// Show a block file of metrics, logs or traces. Needs no node.
     #[command(after_help = BLOCK_EXAMPLES)]
     Block {
         /// Block file.

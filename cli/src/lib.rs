@@ -7,6 +7,7 @@
 //! query tail targets rules     questions to a cluster; checks and tests of rules
 //! explain                      differences between a time range and its baseline
 //! silence delete               silences of alerts; deletions of data
+//! usage keep drop_rules share  bytes and their readers; rules that keep or drop data; percentages
 //! export import transfer       data out and in; the progress and the batches of both
 //! compare                      answers of an old system beside those of a cluster
 //! inspect                      contents of a block file
@@ -23,6 +24,7 @@ pub mod compare;
 pub mod completions;
 pub mod delete;
 pub mod demo;
+pub mod drop_rules;
 mod error;
 pub mod explain;
 pub mod export;
@@ -30,17 +32,20 @@ pub mod free_replicas;
 pub mod grafana;
 pub mod import;
 pub mod inspect;
+pub mod keep;
 pub mod man;
 pub mod moment;
 pub mod out;
 pub mod peers;
 pub mod query;
 pub mod rules;
+mod share;
 pub mod silence;
 mod stop;
 pub mod tail;
 pub mod targets;
 mod transfer;
+pub mod usage;
 mod words;
 
 pub use self::client::connection::NodeAddress;

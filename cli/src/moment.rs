@@ -95,6 +95,21 @@ pub fn seconds(text: &str) -> Result<f64, String> {
     if total > 0.0 && total < 1e10 { Ok(total) } else { Err(wrong()) }
 }
 
+/// A length of time in one unit, rounded down.
+pub(crate) fn span(ms: i64) -> String {
+    match ms.max(0) / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} d", seconds / 86_400),
+    }
+}
+
+/// A length of time for a sentence, such as `31 days`.
+pub(crate) fn period(ms: i64) -> String {
+    span(ms).replace(" d", " days")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -74,7 +74,7 @@ pub(crate) struct PromqlFlags {
     /// End of a range query [default: now].
     #[arg(long, allow_hyphen_values = true, requires = "start")]
     pub(crate) end: Option<Moment>,
-    /// Step of a range query, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
+    /// Step of a range query, in seconds or as 1m30s [default: 1/120 of the range, at least 1s].
     #[arg(long, requires = "start", value_parser = seconds)]
     pub(crate) step: Option<f64>,
     #[command(flatten)]

@@ -48,7 +48,7 @@ pub(crate) enum RulesCommand {
         /// Files with tests.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// Run only tests whose name matches this pattern. May be repeated.
+        /// Run only tests whose name matches this pattern. Repeatable.
         #[arg(long, value_name = "PATTERN")]
         run: Vec<String>,
         /// Ignore fields that test and rule files do not have.
@@ -70,7 +70,7 @@ pub(crate) enum RulesCommand {
     /// Delete a stored group, or all groups of a namespace.
     #[command(mut_args(|arg| if arg.get_id() == "namespace" { arg.required(true) } else { arg }))]
     Delete(stored::Selection),
-    /// Evaluate the recording rules of a file over a past time, and store the results that are missing.
+    /// Evaluate the recording rules of a file over a past time, and store the missing results.
     #[command(after_help = BACKFILL)]
     Backfill(BackfillFlags),
     /// Show when each alert of a rule file would have fired. Stores nothing.

@@ -16,10 +16,10 @@ use crate::moment::utc;
 /// Flags for work that continues after an interruption.
 #[derive(Debug, Args)]
 pub(crate) struct Resume {
-    /// Start from the beginning, even if the same command was interrupted before.
+    /// Start afresh, even after an interruption.
     #[arg(long)]
     pub(crate) restart: bool,
-    /// File that keeps the position of unfinished work [default: beside the output, or else in ~/.local/state/trine].
+    /// File with the position of unfinished work [default: beside the output, or else in ~/.local/state/trine].
     #[arg(long, value_name = "FILE")]
     pub(crate) progress_file: Option<PathBuf>,
 }

@@ -258,6 +258,21 @@ groups:
         annotations:
           summary: "The upload backlog of {{ $labels.instance }} has not shrunk for three hours."
 
+      - alert: TrineKeepingBehind
+        expr: max by (job, tenant, rule) (trine_keep_delay_seconds) > 1800
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The keep rule {{ $labels.rule }} of {{ $labels.tenant }} is {{ $value | humanizeDuration }} behind."
+
+      - alert: TrineKeepingIncomplete
+        expr: increase(trine_keep_gaps_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "A keep rule on {{ $labels.instance }} has left data out."
+
       - alert: TrineRemoteWriteBehind
         expr: max by (job, remote_name, url) (trine_remote_write_behind_seconds) > 300
         for: 5m

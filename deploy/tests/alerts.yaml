@@ -96,6 +96,26 @@ tests:
           - exp_labels: {severity: warning, instance: growing}
             exp_annotations: {summary: "The upload backlog of growing has not shrunk for three hours."}
 
+  - name: keep rules must keep up
+    interval: 1m
+    input_series:
+      - {series: 'trine_keep_delay_seconds{tenant="a", rule="stuck"}', values: 0+60x60}
+      - {series: 'trine_keep_delay_seconds{tenant="a", rule="busy"}', values: 300+0x60}
+      - {series: 'trine_keep_gaps_total{instance="a"}', values: 0+0x20 1+0x20}
+    alert_rule_test:
+      - {alertname: TrineKeepingIncomplete, eval_time: 15m, exp_alerts: []}
+      - alertname: TrineKeepingIncomplete
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: "A keep rule on a has left data out."}
+      - {alertname: TrineKeepingBehind, eval_time: 40m, exp_alerts: []}
+      - alertname: TrineKeepingBehind
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: warning, tenant: a, rule: stuck}
+            exp_annotations: {summary: "The keep rule stuck of a is 50m 0s behind."}
+
   - name: forwarding must keep up and be complete
     interval: 1m
     input_series:

@@ -3,6 +3,8 @@ pub(crate) mod access;
 mod admin;
 mod limits;
 mod rules;
+mod savings;
+pub(crate) mod usage;
 mod views;
 
 use std::collections::BTreeMap;
@@ -17,6 +19,7 @@ use trine_api::backend::{
     Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
 };
 use trine_protocol::credentials::EXPIRY_NOTICE_MS;
+use trine_query::drop_rules::{Dropped, TenantDrops};
 use trine_query::memory::QueryMemory;
 use trine_query::scatter::Scatter;
 use trine_store::model::{Signal, Slot, Spreads, TenantDemotions};
@@ -85,6 +88,14 @@ impl Ingest for ClusterBackend {
 
     fn demotions(&self, tenant: &str) -> Option<TenantDemotions> {
         self.cluster.demotions().of(tenant)
+    }
+
+    fn drops(&self, tenant: &str) -> Option<Arc<TenantDrops>> {
+        self.cluster.drops(tenant)
+    }
+
+    fn count_dropped(&self, tenant: &str, signal: Signal, dropped: &Dropped) {
+        self.cluster.count_dropped(tenant, signal, dropped);
     }
 
     fn retention_ms(&self, tenant: &str, signal: Signal) -> Option<i64> {

@@ -15,17 +15,20 @@ use trine_cli::compare::CompareFlags;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
 use trine_cli::delete::DeleteFlags;
 use trine_cli::demo::DemoFlags;
+use trine_cli::drop_rules::DropFlags;
 use trine_cli::explain::ExplainFlags;
 use trine_cli::export::ExportFlags;
 use trine_cli::grafana::GrafanaFlags;
 use trine_cli::import::ImportFlags;
 use trine_cli::inspect::InspectFlags;
+use trine_cli::keep::KeepFlags;
 use trine_cli::man::ManFlags;
 use trine_cli::query::QueryFlags;
 use trine_cli::rules::RulesFlags;
 use trine_cli::silence::SilenceFlags;
 use trine_cli::tail::TailFlags;
 use trine_cli::targets::TargetsFlags;
+use trine_cli::usage::UsageFlags;
 
 use crate::command::check::CheckFlags;
 use crate::command::dev::DevFlags;
@@ -120,12 +123,18 @@ pub(crate) enum Command {
     Explain(Box<ExplainFlags>),
     /// Show log lines as they arrive.
     Tail(Box<TailFlags>),
-    /// List the targets that a cluster scrapes, and those that it has dropped.
+    /// List a cluster's scraped and dropped targets.
     Targets(TargetsFlags),
     /// Load, list and test recording and alerting rules.
     Rules(RulesFlags),
     /// Silence alerts in the Alertmanagers of a cluster.
     Silence(SilenceFlags),
+    /// Show bytes and readers by metric, stream and operation.
+    Usage(Box<UsageFlags>),
+    /// Keep important traces beyond their retention.
+    Keep(Box<KeepFlags>),
+    /// Drop series or log lines on arrival.
+    Drop(Box<DropFlags>),
     /// Delete metrics, logs or traces.
     Delete(Box<DeleteFlags>),
     /// Show the contents of a node's data file.
@@ -134,15 +143,15 @@ pub(crate) enum Command {
     Export(Box<ExportFlags>),
     /// Import from Prometheus, Mimir, Thanos, Loki or Tempo, or the files of an export.
     Import(Box<ImportFlags>),
-    /// Compare the answers of an old system and of Trine to your dashboards and rules.
+    /// Compare an old system with Trine on your dashboards and rules.
     Compare(Box<CompareFlags>),
     /// Give Grafana data sources, links and dashboards for a running cluster.
     Grafana(Box<GrafanaFlags>),
     /// Check a configuration, rule files, or a running cluster.
     Check(CheckFlags),
-    /// Measure a server's throughput, its use of CPU and memory, and the size of its data on disk.
+    /// Measure a server's throughput, CPU, memory and disk space.
     Bench(BenchCommand),
-    /// Print a script that completes commands, flags, and the names of tenants, metrics and nodes in a shell.
+    /// Print a shell script that completes commands, flags, tenants, metrics and nodes.
     Completions(CompletionsFlags),
     /// Print the candidates for the last word of a command line. The scripts of `trine completions` call this.
     #[command(hide = true)]

@@ -81,6 +81,9 @@ fn run_command(command: Command) -> Result<(), Error> {
             trine_cli::admin::run(AdminFlags::status(node, flags), &command::admin::Files)?
         }
         Command::Silence(flags) => trine_cli::silence::run(flags)?,
+        Command::Usage(flags) => trine_cli::usage::run(&flags)?,
+        Command::Keep(flags) => trine_cli::keep::run(&flags)?,
+        Command::Drop(flags) => trine_cli::drop_rules::run(&flags)?,
         Command::Delete(flags) => trine_cli::delete::run(&flags)?,
         Command::Backup(flags) => trine_cli::admin::backups::run(flags)?,
         Command::Query(flags) => trine_cli::query::run(&flags)?,

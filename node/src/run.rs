@@ -10,7 +10,9 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 use trine_actors::Cluster;
 use trine_api::receivers::{Packets, receive};
-use trine_api::{Api, Backend, server, syslog};
+use trine_api::savings::usage::Recorder;
+use trine_api::server::{self, syslog};
+use trine_api::{Api, Backend};
 use trine_cli::Stop;
 
 use crate::backend::ClusterBackend;
@@ -69,6 +71,8 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let metrics = Arc::new(telemetry::metrics::NodeMetrics::new(cluster.clone(), expiry.clone()));
     let api = Api::new(backend.clone(), config.api_config(), vec![metrics.clone()]);
     admin.share_queries(api.clone());
+    let usage = Recorder::start(&api, &config.node.data_dir);
+    cluster.share_notes(Arc::new(backend::usage::Notes(api.clone())));
     // Before any listener serves: nobody is let in by accident.
     api.set_access(backend::access::at_start(&cluster, &own_tokens));
     let (end_trail, ends) = watch::channel(false);
@@ -157,6 +161,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
         }
     }
     end_trail.send_replace(true);
+    usage.stop().await;
     if tokio::time::timeout(AUDIT_PATIENCE, &mut auditing).await.is_err() {
         warn!("the last records of the audit trail are lost, because no shard takes them");
         auditing.abort();

@@ -21,6 +21,10 @@ pub struct NewDeletion {
     pub dry_run: bool,
     /// Whether the query may match more than is likely meant.
     pub force: bool,
+    /// Whether to delete as many traces as one request holds, if the query matches more.
+    pub in_parts: bool,
+    /// Whether to rewrite the blocks for the sake of expired lines or spans, even if nothing else matches.
+    pub expired: bool,
 }
 
 /// The data that a request has deleted, or that a dry run would delete.
@@ -32,6 +36,10 @@ pub struct Receipt {
     pub tenant: String,
     pub dry_run: bool,
     pub amount: Amount,
+    /// Lines or spans that were copied for kept traces, whether or not their originals have expired.
+    pub kept_copies: u64,
+    /// Whether the query matches further traces, which need another request.
+    pub has_more: bool,
     pub needs_force: bool,
     pub trace_ids: Vec<String>,
     /// Ids of the request that have no visible span. They are not deleted.
@@ -40,6 +48,21 @@ pub struct Receipt {
     pub cancel_until_ms: Option<u64>,
     /// Null if nothing matches.
     pub copies: Option<Copies>,
+}
+
+impl Receipt {
+    pub fn is_empty(&self) -> bool {
+        self.amount.is_empty() && self.kept_copies == 0
+    }
+
+    /// Words the amount with its kept copies.
+    pub fn summary(&self) -> String {
+        match self.kept_copies {
+            0 => self.amount.to_string(),
+            count if self.amount.lines.is_some() => format!("{} and {}", self.amount, counted(count, "kept line[s]")),
+            count => format!("{} ({count} of them kept)", self.amount),
+        }
+    }
 }
 
 /// The counts that apply to a signal.

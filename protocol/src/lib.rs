@@ -3,6 +3,7 @@
 //! ```text
 //! admin links overview backtest audit    JSON documents of Trine's own routes
 //! alerting views explain deletions       those of silences, saved views, Explain and deletions
+//! keep usage drop_rules                  those of kept traces, usage and drop rules
 //! remote_write remote_read loki_push     protobuf messages of Prometheus and Loki
 //! chunk snappy                           Prometheus' chunks; the compression of these messages
 //! tenant headers credentials             names of tenants; equal headers; the admin token
@@ -15,8 +16,10 @@ pub mod backtest;
 pub mod chunk;
 pub mod credentials;
 pub mod deletions;
+pub mod drop_rules;
 pub mod explain;
 pub mod headers;
+pub mod keep;
 pub mod links;
 pub mod loki_push;
 pub mod overview;
@@ -25,4 +28,5 @@ pub mod remote_write;
 pub mod snappy;
 pub mod tenant;
 pub mod text;
+pub mod usage;
 pub mod views;

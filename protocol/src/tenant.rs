@@ -1,5 +1,5 @@
 //! The header that names a request's tenant, the tenants with a fixed name, and the rules for names.
-pub use trine_store::model::tenant::check_name;
+pub use trine_store::model::tenant::{Companion, check_name, is_companion, owner_of};
 
 /// Header and gRPC metadata key.
 pub const TENANT_HEADER: &str = "x-scope-orgid";

@@ -44,6 +44,8 @@ impl ShardAnswer {
 pub struct Completeness {
     /// One a shard, by shard.
     pub shards: Vec<ShardAnswer>,
+    /// Warnings about data that is missing on purpose. They fail no strict query.
+    pub notes: Vec<String>,
 }
 
 impl Completeness {
@@ -66,10 +68,18 @@ impl Completeness {
         self.shards[at].fetched = fetched;
     }
 
+    /// Adds a warning, unless it is there.
+    pub fn note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
     /// Adds what another fragment of the same query learnt.
     pub fn add_all(&mut self, other: Self) {
+        other.notes.into_iter().for_each(|text| self.note(text));
         if self.shards.is_empty() {
-            *self = other;
+            self.shards = other.shards;
             return;
         }
         for answer in other.shards {
@@ -86,9 +96,9 @@ impl Completeness {
         self.shards.iter().filter(|s| s.error.is_none()).count()
     }
 
-    /// One sentence for each shard that is missing from the answer, or incomplete in it.
+    /// One sentence for each shard that is missing from the answer, or incomplete in it, and then the notes.
     pub fn warnings(&self) -> Vec<String> {
-        self.shards.iter().filter_map(ShardAnswer::account).collect()
+        self.shards.iter().filter_map(ShardAnswer::account).chain(self.notes.iter().cloned()).collect()
     }
 }
 
@@ -118,7 +128,7 @@ mod tests {
             let mut completeness = Completeness::default();
             completeness.add(answer(3, 1, None));
             completeness.add(first);
-            completeness.add_all(Completeness { shards: vec![second, answer(2, 5, None)] });
+            completeness.add_all(Completeness { shards: vec![second, answer(2, 5, None)], notes: Vec::new() });
             assert_eq!(completeness.shards, [expected, answer(2, 5, None), answer(3, 1, None)], "{name}");
         }
     }
@@ -126,7 +136,10 @@ mod tests {
     #[test]
     fn a_warning_names_the_shard_the_node_and_why() {
         let missing = ShardAnswer { replica: 0, ..answer(4, 0, Some("no leader")) };
-        let completeness = Completeness { shards: vec![answer(0, 3, None), missing, answer(5, 9, Some("a block"))] };
+        let completeness = Completeness {
+            shards: vec![answer(0, 3, None), missing, answer(5, 9, Some("a block"))],
+            notes: Vec::new(),
+        };
         assert_eq!(completeness.whole(), 1);
         let wanted = [
             "shard 4 is missing from this answer (node n): no leader",

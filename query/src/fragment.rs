@@ -1,4 +1,5 @@
 //! A fragment: the question that a query sends to every shard of a node, in one message, and the limits of its answer.
+pub(crate) mod cutoff;
 pub mod filter;
 pub mod set;
 mod trace_id;

@@ -7,10 +7,14 @@
 //! ```text
 //! promql logql traceql             the languages
 //! across explain                   filters across signals; differences from the time before
+//! keep                             copies of kept traces and their lines
+//! usage                            the data that a query may read
 //! rules targets                    rule groups and alerts; the states of scrape targets
+//! savings                          keep rules and drop rules
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
+//! drop_rules                       rules that drop incoming series and lines
 //! cold                             reads of blocks in a bucket
 //! go                               Go's templates, regular expressions, durations and YAML
 //! ```
@@ -19,23 +23,27 @@ pub mod across;
 pub mod cold;
 pub mod completeness;
 pub mod dotted;
+pub mod drop_rules;
 pub mod error;
 pub mod explain;
 pub mod fragment;
 pub mod go;
 pub mod helpers;
+pub mod keep;
 pub mod logql;
 pub mod memory;
 mod parallel;
 pub mod promql;
 pub mod rules;
 mod run;
+pub mod savings;
 pub mod scatter;
 mod segments;
 pub mod stop;
 pub mod targets;
 pub mod tenants;
 pub mod traceql;
+pub mod usage;
 
 pub use error::{Error, Result};
 pub use run::{fragment_items, run_fragment};

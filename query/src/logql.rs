@@ -31,6 +31,7 @@ pub use filters::scatter_of_selector;
 pub use metadata_name::metadata_name;
 pub use parser::{check_storable, parse, parse_selector};
 pub use pipeline::{ANSI, Digest, Host, LineSelector, StageScope, StageTemplate, TemplateError, logfmt_pairs};
+pub(crate) use pipeline::{LineBuffers, LineStages};
 pub use series_labels::SeriesLabels;
 pub use units::parse_bytes;
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use trine_store::shard::ShardView;
 
 use crate::error::Result;
-use crate::fragment::{Fragment, FragmentLimits, Language, Sink};
+use crate::fragment::{Fragment, FragmentLimits, Language, Sink, cutoff};
 use crate::scatter::{Item, ShardAnswer};
 use crate::{logql, memory, promql, traceql};
 
@@ -26,7 +26,8 @@ pub fn run_fragment(
         Language::PromQl => promql::local::run(&fragment.payload, tenant, shards, limits, &mut held),
         Language::LogQl => logql::local::run(&fragment.payload, tenant, shards, limits, &mut held),
         Language::TraceQl => traceql::local::run(fragment, tenant, shards, limits, &mut held),
-    }
+    }?;
+    cutoff::answer(fragment, tenant, shards).map_or(Ok(()), held)
 }
 
 /// Runs a fragment to its end, and returns the items that a node would send. For tests and benchmarks without a cluster.

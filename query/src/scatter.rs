@@ -40,6 +40,8 @@ impl QueryContext {
 pub enum Item {
     Frame(Bytes),
     ShardDone(ShardAnswer),
+    /// A warning of the asking node for [`Completeness::note`].
+    Note(String),
 }
 
 /// Implemented by the cluster in `actors`, and by tests over views in memory.

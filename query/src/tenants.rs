@@ -1,4 +1,5 @@
 //! Queries over several tenants: each one is asked alone, and its name becomes a label of what comes back.
+mod kept;
 mod logql;
 mod promql;
 mod traceql;
@@ -10,6 +11,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use trine_store::index::Matcher;
 use trine_store::model::Labels;
 
+pub use self::kept::Kept;
 use crate::error::{Error, Result};
 use crate::fragment::filter::{Filter, not_allowed};
 use crate::fragment::{Fragment, Language};
@@ -94,7 +96,7 @@ impl Tenants {
             let name = name.clone();
             let labelled = move |item: Result<Item>| match item? {
                 Item::Frame(frame) => label(frame, &name).map(Item::Frame),
-                done @ Item::ShardDone(_) => Ok(done),
+                other @ (Item::ShardDone(_) | Item::Note(_)) => Ok(other),
             };
             answers.push(ask(&ctx, fragment).map(labelled));
         }

@@ -11,6 +11,7 @@ mod eval;
 pub mod filter;
 pub(crate) mod filters;
 pub(crate) mod fragment;
+mod keeping;
 mod legacy;
 pub(crate) mod lenient;
 mod lexer;
@@ -36,6 +37,7 @@ pub use engine::{
 };
 pub use filter::{Around, FilteredTrace, TraceFilter};
 pub use filters::refuse_filters;
+pub use keeping::{check_keep_rule, estimate_keeping, keep_fragment};
 pub use model::{
     ROOT_MISSING, ScopeTags, SearchAnswer, SearchMetrics, SearchQuery, SearchRequest, ServiceStats, SpanHit, SpanRow,
     SpanSetHit, SpanStream, TagScope, TagType, TagValue, TagValuesAnswer, TagsAnswer, TraceAnswer, TraceHit,

@@ -42,7 +42,7 @@ use crate::facts::CompactRequest;
 use crate::generator::Command;
 use crate::level::Level;
 use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep};
-use crate::model::{Signal, Spreads, TENANT_BYTES_MAX};
+use crate::model::{STORED_TENANT_BYTES_MAX, Signal, Spreads};
 use crate::objects::ObjectChange;
 use crate::part::{MetricsBody, PartRef, RowsBody};
 use crate::registers::RegisterChange;
@@ -208,7 +208,7 @@ impl<'a> Entry<'a> {
         for _ in 0..n {
             let at = r.position();
             let tenant = r.str("tenant")?;
-            if tenant.is_empty() || tenant.len() > TENANT_BYTES_MAX {
+            if tenant.is_empty() || tenant.len() > STORED_TENANT_BYTES_MAX {
                 return Err(Error::Invalid { what: "tenant", at });
             }
             tenants.push(tenant);

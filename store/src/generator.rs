@@ -34,7 +34,9 @@ pub use tenant::Counts;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::level::Level;
+use crate::limits::DeleteSeries;
 use crate::model::slot_of_trace;
+use crate::model::tenant::is_companion;
 use crate::slots::SlotRange;
 use numbers::{put_times, times};
 use plan::Plan;
@@ -175,6 +177,20 @@ impl Generator {
         let floor_s = forgotten.map(Tenant::floor_s).fold(self.floor_s, i64::max);
         self.floor_s = floor_s.min(self.clock.now_ms / 1000);
         self.tenants.retain(|_, tenant| !tenant.is_empty());
+        self.sum_usage();
+    }
+
+    /// Ends the series of a deletion that reaches the present, from level 3 on. The next collection would write them again.
+    pub(crate) fn delete(&mut self, delete: &DeleteSeries) {
+        if !self.ships || delete.max_ms < self.clock.now_ms {
+            return;
+        }
+        if let Some(tenant) = self.tenants.get_mut(&*delete.tenant) {
+            tenant.series.delete(&tenant.plan.settings, &delete.matchers);
+        }
+        if let Some((settings, table)) = self.sums.tenants.get_mut(&*delete.tenant) {
+            table.delete(settings, &delete.matchers);
+        }
         self.sum_usage();
     }
 
@@ -350,8 +366,9 @@ impl Generator {
     }
 }
 
+/// A companion has no settings, because its spans were counted for its owner.
 fn settings_for<'s>(all: &'s SettingsByTenant, tenant: &str) -> Option<&'s Arc<Settings>> {
-    all.get(tenant).or_else(|| all.get(ALL_TENANTS))
+    all.get(tenant).or_else(|| all.get(ALL_TENANTS).filter(|_| !is_companion(tenant)))
 }
 
 /// An encoded [`Generator`] that is known to decode. It is empty for a shard that never had a command.

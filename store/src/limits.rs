@@ -15,14 +15,15 @@ pub use traces::{DeleteTraces, HiddenTraces, TraceIds};
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::index::{MatchOp, Matcher};
-use crate::model::{Signal, TENANT_BYTES_MAX};
+use crate::model::tenant::kind_of;
+use crate::model::{STORED_TENANT_BYTES_MAX, Signal};
 use crate::slots::Share;
 
 /// From which time on facts of one signal are kept, by tenant. Times are ms for metrics, ns for rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cutoffs {
     all: i64,
-    /// Tenants with a cut-off of their own.
+    /// Tenants with a cut-off of their own, and [kinds of companions](kind_of).
     tenants: BTreeMap<Box<str>, i64>,
 }
 
@@ -36,13 +37,15 @@ impl Default for Cutoffs {
 impl Cutoffs {
     /// Facts before `all` are expired, of the named tenants those before their own time.
     pub fn new<'t>(all: i64, tenants: impl IntoIterator<Item = (&'t str, i64)>) -> Self {
-        let tenants = tenants.into_iter().filter(|(_, at)| *at != all).map(|(name, at)| (name.into(), at)).collect();
-        Self { all, tenants }
+        let named: BTreeMap<&str, i64> = tenants.into_iter().collect();
+        let inherited = |name: &str| kind_of(name).and_then(|kind| named.get(kind)).copied().unwrap_or(all);
+        let own = named.iter().filter(|(name, at)| **at != inherited(name));
+        Self { all, tenants: own.map(|(name, at)| ((*name).into(), *at)).collect() }
     }
 
     /// Facts of the tenant before this time are expired.
     pub fn of(&self, tenant: &str) -> i64 {
-        self.tenants.get(tenant).copied().unwrap_or(self.all)
+        self.tenants.get(tenant).or_else(|| self.tenants.get(kind_of(tenant)?)).copied().unwrap_or(self.all)
     }
 
     /// The greatest cut-off of any tenant.
@@ -59,8 +62,7 @@ impl Cutoffs {
     pub fn advance(&mut self, to: &Self) {
         let all = self.all.max(to.all);
         let names = self.tenants.keys().chain(to.tenants.keys());
-        let tenants = names.map(|name| (name.clone(), self.of(name).max(to.of(name)))).filter(|(_, at)| *at != all);
-        *self = Self { tenants: tenants.collect(), all };
+        *self = Self::new(all, names.map(|name| (&**name, self.of(name).max(to.of(name)))));
     }
 
     /// Whether any tenant's cut-off is later than that of `other` by `step` at least.
@@ -95,7 +97,7 @@ impl Cutoffs {
 fn tenant<'a>(r: &mut Reader<'a>) -> Result<&'a str, Error> {
     let at = r.position();
     let tenant = r.str("tenant")?;
-    let is_valid = !tenant.is_empty() && tenant.len() <= TENANT_BYTES_MAX;
+    let is_valid = !tenant.is_empty() && tenant.len() <= STORED_TENANT_BYTES_MAX;
     is_valid.then_some(tenant).ok_or(Error::Invalid { what: "tenant", at })
 }
 
@@ -252,6 +254,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn the_stream_rules_of_all_tenants_leave_companions_out() {
+        let rules = StreamRules::from(vec![StreamAge { matchers: Vec::new(), kept_ms: 1 }]);
+        let mut ages = StreamAges::default();
+        ages.apply(AgesChange { now_ms: 1000, rules: vec![("".into(), Some(rules))] });
+        assert_eq!(["a", "a~kept", "a~usage"].map(|name| ages.of(name, 0).is_some()), [true, false, false]);
+    }
+
+    #[test]
+    fn a_companion_follows_its_kind_unless_it_is_named() {
+        let of = |cutoffs: &Cutoffs| ["a", "a~kept", "b~kept", "a~usage"].map(|name| cutoffs.of(name));
+        let mut cutoffs = Cutoffs::default();
+        cutoffs.advance(&Cutoffs::new(100, [("~kept", 10), ("b~kept", 100)]));
+        assert_eq!(of(&cutoffs), [100, 10, 100, 100]);
+        cutoffs.advance(&Cutoffs::new(50, []));
+        assert_eq!(of(&cutoffs), [100, 50, 100, 100], "a size limit holds for all");
+    }
 
     #[test]
     fn a_cut_off_never_goes_back() {

@@ -23,3 +23,5 @@ pub use value::{Value, ValueType};
 pub const STALE_NAN_BITS: u64 = 0x7ff0_0000_0000_0002;
 /// Longest tenant name in bytes.
 pub const TENANT_BYTES_MAX: usize = 150;
+/// Longest name under which facts are stored: that of a [companion](tenant::Companion).
+pub const STORED_TENANT_BYTES_MAX: usize = TENANT_BYTES_MAX + tenant::Companion::Usage.suffix().len();

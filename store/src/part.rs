@@ -20,7 +20,7 @@ use std::hint::black_box;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint, uvarint_len};
-use crate::model::{Signal, TENANT_BYTES_MAX};
+use crate::model::{STORED_TENANT_BYTES_MAX, Signal};
 
 /// Version byte of an encoded part.
 pub const PART_VERSION: u8 = 1;
@@ -81,7 +81,7 @@ impl<'a> PartHead<'a> {
             Signal::from_u8(signal).ok_or(Error::Unknown { what: "signal", value: u64::from(signal), at: 1 })?;
         let at = r.position();
         let tenant = r.str("tenant")?;
-        if tenant.is_empty() || tenant.len() > TENANT_BYTES_MAX {
+        if tenant.is_empty() || tenant.len() > STORED_TENANT_BYTES_MAX {
             return Err(Error::Invalid { what: "tenant", at });
         }
         let digest = r.u128("part digest")?;

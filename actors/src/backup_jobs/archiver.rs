@@ -317,6 +317,7 @@ fn have_changed(before: &MetaState, now: &MetaState) -> bool {
     !is_same
         || before.settings != now.settings
         || before.views.changes != now.views.changes
+        || before.savings.changes != now.savings.changes
         || before.demotions != now.demotions
         || before.places.spreads != now.places.spreads
 }

@@ -5,6 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use futures::future::join_all;
+use trine_store::model::tenant::is_companion;
 
 use super::blocking;
 use super::steps::{Step, ask};
@@ -213,8 +214,10 @@ pub(crate) async fn plan_restore(
     let meta = context.meta();
     for (node, reply) in books {
         let reply = reply.as_ref().map_err(|_| BackupError::Silent { node: node.clone() })?;
-        // The nodes write their own telemetry from the first second on.
-        let is_data = |row: &&proto::BooksRow| row.applied > 0 && row.tenant != context.config.own_tenant;
+        // The nodes write their own telemetry from the first second on, and note the usage of every query.
+        let is_data = |row: &&proto::BooksRow| {
+            row.applied > 0 && row.tenant != context.config.own_tenant && !is_companion(&row.tenant)
+        };
         if let Some(row) = reply.replicas.iter().flat_map(|replica| &replica.rows).find(is_data) {
             return Err(BackupError::HasData { cluster: meta.cluster.clone(), tenant: row.tenant.clone() });
         }

@@ -98,7 +98,8 @@ pub(super) fn begin(situation: &Situation<'_>) -> Option<Command> {
 pub(super) fn split(situation: &Situation<'_>) -> Option<Command> {
     let (meta, now_ms) = (situation.meta, situation.now_ms);
     let rows = &meta.settings.as_ref()?.rows;
-    let is_busy = meta.open_tasks().next().is_some() || !meta.splits.pending.is_empty();
+    let is_busy =
+        meta.open_tasks().any(|(_, kind)| !matches!(kind, TaskKind::Keep { .. })) || !meta.splits.pending.is_empty();
     if is_busy || meta.shards.len() >= SHARDS_MAX || pause_of(meta, now_ms, false).is_some() || !lacks_none(situation) {
         return None;
     }

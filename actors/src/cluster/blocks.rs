@@ -43,8 +43,10 @@ pub enum NotClean {
 }
 
 /// A tenant's part of a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct Section {
+    /// Part of the block's bytes that other tenants have, from 0 to 1.
+    others: f64,
     facts: u64,
     /// 0 where a signal's blocks do not tell.
     series: u64,
@@ -90,7 +92,7 @@ pub(super) async fn tell_new(handle: &ShardHandle, awaited: proto::AwaitedBlocks
 
 fn record(tombstones: &[Arc<Tombstone>], entry: &BlockEntry, section: Option<Section>) -> proto::BlockRecord {
     let BlockEntry { facts, series, min_time, max_time, .. } = *entry;
-    let section = section.unwrap_or(Section { facts, series, min_time, max_time });
+    let section = section.unwrap_or(Section { others: 0.0, facts, series, min_time, max_time });
     let mut object = Vec::new();
     entry.cold.iter().for_each(|cold| cold.encode(&mut object));
     proto::BlockRecord {
@@ -98,6 +100,7 @@ fn record(tombstones: &[Arc<Tombstone>], entry: &BlockEntry, section: Option<Sec
         signal: u32::from(entry.signal as u8),
         file: entry.file.clone(),
         bytes: entry.whole().bytes,
+        others_bytes: (entry.whole().bytes as f64 * section.others) as u64,
         crc: entry.whole().crc,
         facts: section.facts,
         series: section.series,
@@ -125,14 +128,23 @@ fn noted(compaction: &Compaction, manifest: &Manifest) -> proto::NotedCompaction
 fn sections<'v>(view: &'v ShardView, tenant: &str) -> BTreeMap<&'v str, Section> {
     let metrics = view.metrics.blocks.iter().filter_map(|b| {
         let (facts, series, min_time, max_time) = b.tenant_summary(tenant)?;
-        Some((b.name(), Section { facts, series, min_time, max_time }))
+        Some((b.name(), Section { others: others(b.tenant_bytes(), tenant), facts, series, min_time, max_time }))
     });
     let rows = view.logs.blocks.iter().chain(&view.traces.blocks).filter_map(|b| {
         let (_, min_time, max_time) = b.tenant_times().find(|(name, ..)| *name == tenant)?;
         let facts = b.tenant_facts().find(|(name, _)| *name == tenant).map_or(0, |(_, facts)| facts);
-        Some((b.name(), Section { facts, series: 0, min_time, max_time }))
+        Some((b.name(), Section { others: others(b.tenant_bytes(), tenant), facts, series: 0, min_time, max_time }))
     });
     metrics.chain(rows).collect()
+}
+
+fn others<'b>(sections: impl Iterator<Item = (&'b str, u64)>, tenant: &str) -> f64 {
+    let (mut others, mut all) = (0u64, 0u64);
+    for (name, bytes) in sections {
+        all += bytes;
+        others += if name == tenant { 0 } else { bytes };
+    }
+    others as f64 / all.max(1) as f64
 }
 
 /// Path of a block that the current manifest of a shard names.

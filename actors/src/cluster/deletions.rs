@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 
 use trine_store::limits::{DeleteSeries, DeleteTraces};
 use trine_store::model::Signal;
+use trine_store::model::tenant::owner_of;
 
 use super::Cluster;
 use super::upgrade::{UpgradeError, unfinished};
@@ -20,7 +21,7 @@ const MARGIN_NS: i64 = 3600 * 1_000_000_000;
 pub struct FoundTraces {
     pub ids: BTreeSet<[u8; 16]>,
     pub spans: u64,
-    /// Earliest and latest start of their spans, Unix ns.
+    /// Times of the blocks to rewrite, Unix ns. These lose their expired spans, too.
     pub range_ns: (i64, i64),
 }
 
@@ -28,7 +29,7 @@ impl FoundTraces {
     /// Text and range of the request with this id. The query may hold a secret, so only its hash is kept.
     fn into_request(self, id: u64, query: Option<&str>) -> Result<(String, (i64, i64)), LineDeleteError> {
         let Self { ids, spans, range_ns: (first_ns, last_ns) } = self;
-        if !(1..=DeleteTraces::IDS_MAX).contains(&ids.len()) {
+        if ids.len() > DeleteTraces::IDS_MAX {
             return Err(LineDeleteError::TraceCount { count: ids.len() });
         }
         let query_hash = query.map(|query| blake3::hash(format!("{id:016x}{query}").as_bytes()).to_string());
@@ -46,7 +47,7 @@ pub enum LineDeleteError {
     #[error("the cancel window is timed by the clocks of most nodes, and these do not answer; try again in a moment")]
     NoTime,
     #[error(
-        "a request deletes 1 to {} traces, and this one has {count}; change its query or time range",
+        "a request deletes up to {} traces, and this one has {count}; change its query or time range",
         DeleteTraces::IDS_MAX
     )]
     TraceCount { count: usize },
@@ -110,7 +111,7 @@ impl Cluster {
     /// The requests of a tenant as this node knows them, oldest first, and the number of shards.
     pub fn delete_requests(&self, tenant: &str) -> (Vec<LineDelete>, usize) {
         let meta = self.context.meta();
-        let own = meta.line_deletes.requests().iter().filter(|request| request.tenant == tenant);
+        let own = meta.line_deletes.requests().iter().filter(|request| owner_of(&request.tenant) == tenant);
         (own.cloned().collect(), meta.shards.len())
     }
 
@@ -152,8 +153,8 @@ mod tests {
     }
 
     #[test]
-    fn a_request_has_neither_no_trace_nor_too_many() {
+    fn a_request_has_a_max_of_traces() {
         let counts = [0, 1, DeleteTraces::IDS_MAX, DeleteTraces::IDS_MAX + 1];
-        assert_eq!(counts.map(|count| found(count).into_request(1, None).is_ok()), [false, true, true, false]);
+        assert_eq!(counts.map(|count| found(count).into_request(1, None).is_ok()), [true, true, true, false]);
     }
 }

@@ -8,7 +8,7 @@ use crate::meta::{LineDelete, MetaState, Setting};
 const STEPS_MS: u64 = 10 * 60_000;
 /// A shard plans one compaction at each of its ticks, and needs one more tick for a cold block.
 const BLOCK_MS: u64 = 10_000;
-/// Assumed rate of compactions, unless their limit is lower.
+/// Rate of compactions, unless their limit is lower. `docs/benchmarks/savings.md` has the measured ones.
 const BYTES_PER_SECOND: u64 = 8 << 20;
 /// A large bucket expires backups every six hours, and keeps the tails of logs for two more.
 const BACKUP_UPKEEP_MS: u64 = 8 * 3_600_000;
@@ -74,10 +74,13 @@ fn last_copy_ms(meta: &MetaState, disks_ms: u64) -> Option<u64> {
 
 fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
     let of_signal = match signal {
-        Signal::Traces => "labels and exemplars of the metrics that were made from the spans",
-        Signal::Logs | Signal::Metrics => "the write-ahead log, until later writes overwrite it",
+        Signal::Traces => "the log lines of the traces, which need `trine delete logs`",
+        Signal::Logs | Signal::Metrics => {
+            "the write-ahead log, until later writes overwrite it or a deletion of traces erases it"
+        }
     };
     let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
+    outside.push("slow queries that have quoted the data, in the nodes' own logs".to_owned());
     outside.extend(meta.backups.directory.iter().map(|directory| format!("backups outside of {directory}")));
     outside
         .extend(meta.tier.folder.iter().map(|folder| format!("objects in {folder} that another cluster has pinned")));

@@ -221,6 +221,7 @@ fn show_task(mut view: OperationView, task: &Task, known: &Known) -> OperationVi
     if view.operation.state != OperationState::Done {
         let (done, all) = match &task.kind {
             TaskKind::Split { cuts, .. } => (task.outcome.new_shards.len() as u64, cuts.len() as u64),
+            TaskKind::Keep { .. } => (0, 0),
             TaskKind::Backup { .. } | TaskKind::Verify { .. } | TaskKind::Restore { .. } => {
                 (view.bytes_done, view.task_bytes)
             }
@@ -448,6 +449,11 @@ impl Cluster {
             nodes: BTreeMap::new(),
             done: if operation.state == OperationState::Done { 1000 } else { 0 },
         };
+        if operation.state.is_open()
+            && let Some((done, problem)) = self.services.copier.pass_of(meta, &operation.id)
+        {
+            return OperationView { done: (done * 1000.0) as u32, task_problems: Vec::from_iter(problem), ..view };
+        }
         if let Some(task) = operation.work.task() {
             return show_task(view, task, known);
         }

@@ -21,11 +21,11 @@ use crate::rpc::proto::node_server::{Node, NodeServer};
 use crate::rpc::proto::{
     AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply,
     FlushRequest, FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply,
-    LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, PartResult, ProgressReply,
-    ProgressRequest, ProposeReply, ProposeRequest, QueriesReply, QueriesRequest, ReadBlockRequest, RulesReply,
-    RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest, StandingReply, StandingRequest,
-    StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply, SubmitRequest, TargetsReply, TargetsRequest,
-    UpgradeReply, UpgradeRequest,
+    LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, NotesReply, NotesRequest,
+    PartResult, ProgressReply, ProgressRequest, ProposeReply, ProposeRequest, QueriesReply, QueriesRequest,
+    ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest,
+    StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply, SubmitRequest,
+    TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::rpc::proto::{SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
@@ -305,6 +305,13 @@ impl Node for NodeService {
         Ok(Response::new(QueriesReply { document: document.into() }))
     }
 
+    async fn notes(&self, request: Request<NotesRequest>) -> Result<Response<NotesReply>, Status> {
+        let NotesRequest { to, tenant } = request.into_inner();
+        self.check(to.as_ref())?;
+        let document = self.context.notes.get().map(|notes| notes.tell(&tenant)).unwrap_or_default();
+        Ok(Response::new(NotesReply { document: document.into() }))
+    }
+
     async fn backup(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
@@ -323,6 +330,11 @@ impl Node for NodeService {
         // Any member will do. The caller knows the ids of the past, and this node may have replaced one of them.
         self.check(request.to.map(|to| Addressed { target_node: self.context.node_id(), ..to }).as_ref())?;
         Ok(Response::new(StepReply { done: self.services.salvage.answer(&request.step).await.into() }))
+    }
+
+    async fn keeping(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
+        self.check(request.into_inner().to.as_ref())?;
+        Ok(Response::new(StepReply { done: self.services.copier.reports().await }))
     }
 
     async fn add_counts(&self, request: Request<AddCountsRequest>) -> Result<Response<PartResult>, Status> {

@@ -16,6 +16,7 @@ use crate::integrity::scrub::Scrubber;
 use crate::reconciler;
 use crate::reconciler::salvage::Salvage;
 use crate::ruler::Ruler;
+use crate::ruler::keep::Copier;
 use crate::scatter::ClusterScatter;
 use crate::scraper::ClusterEnv;
 use crate::scraper::forward::Forwarder;
@@ -38,6 +39,7 @@ pub(crate) struct Services {
     pub(super) merges: Arc<Merges>,
     pub(super) new_blocks: Arc<NewBlocks>,
     pub(super) ruler: Arc<Ruler>,
+    pub(super) copier: Arc<Copier>,
     pub(super) scraper: Arc<Scraper<ClusterEnv>>,
     pub(super) forwarder: Arc<Forwarder>,
     pub(super) limits: Arc<Limits>,
@@ -89,6 +91,7 @@ impl Services {
             archiver: Arc::new(Archiver::new(context.clone())),
             tier: Arc::new(Keeper::new(context.clone())),
             salvage: Arc::new(Salvage::new(context.clone(), router.clone(), ledger.clone())),
+            copier: Arc::new(Copier::new(context.clone(), router.clone(), ledger.clone(), scatter.clone())),
             forwarder: Arc::new(Forwarder::new(scraper.clone(), ruler.clone())),
             scraper,
             ruler,

@@ -1,5 +1,8 @@
-//! Changes of tables in the metadata that count their changes: rule groups, tokens and saved views.
+//! Changes of tables in the metadata that count their changes: rule groups, tokens, saved views, keep rules and drop rules.
+use std::sync::Arc;
 use std::time::Duration;
+
+use trine_query::savings::{Change, Savings};
 
 use super::Cluster;
 use crate::error::wire_text::Refusal;
@@ -20,6 +23,28 @@ impl Cluster {
         }
         let command = Command::SetView { tenant: tenant.to_owned(), id: id.to_owned(), view };
         self.change_table(&command, |state| state.views.changes).await
+    }
+
+    /// Returns the keep rules and drop rules of a tenant; `None` if it has neither rules nor kept traces.
+    pub fn savings(&self, tenant: &str) -> Option<Arc<Savings>> {
+        self.context.meta.get()?.state.borrow().savings.of(tenant).cloned()
+    }
+
+    /// Changes the keep rules or drop rules of a tenant. Returns whether there was anything to change.
+    pub async fn change_savings(&self, tenant: &str, change: Change) -> Result<bool, meta::Error> {
+        self.context.meta().check_savings_level()?;
+        let command = Command::ChangeSavings { tenant: tenant.to_owned(), change: change.clone() };
+        let has_changed = self.change_table(&command, |state| state.savings.changes).await?;
+        if !has_changed {
+            // An earlier try has made the change, and this node may not know it yet.
+            let is_known = |state: &MetaState| {
+                let mut rules = Arc::unwrap_or_clone(state.savings.of(tenant).cloned().unwrap_or_default());
+                rules.apply(change.clone(), 0) == Ok(false)
+            };
+            let arrival = tokio::time::timeout(ARRIVAL_PATIENCE, self.metadata_after(is_known, |_| ()));
+            arrival.await.map_err(|_| meta::Error::Late)?;
+        }
+        Ok(has_changed)
     }
 
     /// Changes a table, and returns once this node knows the change. `changes` is the table's number of changes. Returns whether there

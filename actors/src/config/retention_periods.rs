@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 
 use trine_store::limits::StreamRules;
 use trine_store::model::Signal;
+use trine_store::model::tenant::kind_of;
 
 use crate::config::Retention;
 
@@ -17,6 +18,7 @@ pub(crate) type RulesByTenant = BTreeMap<Box<str>, StreamRules>;
 pub struct RetentionPeriods {
     /// Retention of tenants without one of their own.
     pub all_ms: SignalAges,
+    /// By tenant, and by [kind of companion](kind_of).
     pub tenants_ms: BTreeMap<String, SignalAges>,
 }
 
@@ -32,7 +34,7 @@ fn longer(a: SignalAges, b: SignalAges) -> SignalAges {
 impl RetentionPeriods {
     /// Retention of a tenant.
     pub fn of(&self, tenant: &str) -> SignalAges {
-        self.tenants_ms.get(tenant).copied().unwrap_or(self.all_ms)
+        self.tenants_ms.get(tenant).or_else(|| self.tenants_ms.get(kind_of(tenant)?)).copied().unwrap_or(self.all_ms)
     }
 
     /// Keeps the facts of each tenant for as long as the longer one of both retentions does.

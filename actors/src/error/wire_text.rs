@@ -180,6 +180,10 @@ worded! {
             "a tenant may save {views_max} views with {bytes_max} bytes in all; delete some of them first",
         ViewsFull { bytes_max: usize } =
             "the saved views of all tenants may have {bytes_max} bytes; delete some of them first",
+        /// A keep rule or a drop rule does not fit beside the tenant's other rules.
+        SavingsRule { reason: String } = "the rule is refused: {reason}",
+        SavingsFull { bytes_max: usize } =
+            "the keep rules and drop rules of all tenants may have {bytes_max} bytes; remove some of them first",
         UnknownLineDelete = "could not find delete request with given id",
         LineDeleteProcessed =
             "the delete request is processed, and its lines are gone; it cannot be cancelled",
@@ -187,6 +191,8 @@ worded! {
             "the cancel window of the delete request is over, and some lines may be gone; cancel it with force=true to keep the others",
         LineDeletesFull { whose: String, bytes_max: usize } =
             "the open delete requests of {whose} may have {bytes_max} bytes; wait until some are processed, or cancel them",
+        WipesFull =
+            "too many deletions of traces wait for nodes to erase them; start or remove the nodes that are down, and see the logs of the others",
         Splitting { shard: u32 } = "shard {shard} is being split; ask again in a moment",
         CannotSteer { id: String } = "operation {id} is a restore, which cannot be paused or cancelled",
         NotRestored = "this cluster was not restored from a backup, so there is nothing to confirm",

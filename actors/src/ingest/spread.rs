@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use slots::wanted_slots;
 use tracing::{debug, info, warn};
+use trine_store::model::tenant::is_companion;
 use trine_store::model::{Labels, Spreads};
 
 use crate::config::ClusterConfig;
@@ -163,6 +164,10 @@ impl Spreader {
     }
 
     async fn spread_hot(&self, hot: &Hot) {
+        // Copies come in bursts and have old times, to which a new spread does not apply.
+        if is_companion(&hot.tenant) {
+            return;
+        }
         let meta = self.context.meta();
         let rate = self.context.config.spread_bytes_per_second;
         let Some(slots) = wanted_slots(hot, &meta.places, unix_ns(), meta.shards.len(), rate) else { return };

@@ -174,6 +174,7 @@ impl MetaState {
             Command::NoteMissing { id, blocks } => self.note_missing(&id, blocks),
             Command::ChangeTier(change) => self.change_tier(change),
             Command::SetView { tenant, id, view } => replied(self.set_view((tenant, id), view)),
+            Command::ChangeSavings { tenant, change } => replied(self.change_savings(tenant, change)),
             Command::UseNewDefaults => {
                 self.has_new_defaults = self.level >= Level::THIRD;
                 Reply::Done

@@ -2,6 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use trine_query::savings::Change;
 
 use super::demotion::DemotionRecord;
 use super::election::Claim;
@@ -230,6 +231,11 @@ pub enum Command {
     },
     /// Turns on the switches that are off after an upgrade. Only a founding proposes it.
     UseNewDefaults,
+    /// Changes the keep rules or drop rules of a tenant.
+    ChangeSavings {
+        tenant: String,
+        change: Change,
+    },
 }
 
 /// Answer to a command.

@@ -111,8 +111,10 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
             let body = enveloped(body);
             let without_views = |_| decode_parts(&body).map(|parts| (parts, Arc::default()));
             let upgraded = |_| decode("export", &body).or_else(without_views).map(|parts| (parts, false));
-            let ((((mut export, later, last, third), tier), views), is_new) =
-                decode("export", &body).or_else(upgraded)?;
+            let without_savings = |_| decode("export", &body).or_else(upgraded).map(|parts| (parts, Arc::default()));
+            let (((((mut export, later, last, third), tier), views), is_new), savings) =
+                decode("export", &body).or_else(without_savings)?;
+            export.state.savings = savings;
             export.state.has_new_defaults = is_new;
             export.state.views = views;
             export.state.tier = tier;
@@ -170,7 +172,10 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
         let last = Last { backups, restored, splits, origins, aside };
         let MetaState { is_founding, restore_allows_missing, .. } = export.state;
         let third = Third { stops: export.state.stops.clone(), is_founding, restore_allows_missing };
-        body = if *level >= Level::THIRD && export.state.has_new_defaults {
+        body = if *level >= Level::THIRD && export.state.savings.changes > 0 {
+            let MetaState { tier, views, has_new_defaults, savings, .. } = &export.state;
+            encode(&(export, later, last, third, tier, views, has_new_defaults, savings))
+        } else if *level >= Level::THIRD && export.state.has_new_defaults {
             encode(&(export, later, last, third, &export.state.tier, &export.state.views, true))
         } else if *level >= Level::THIRD && export.state.views.changes > 0 {
             encode(&(export, later, last, third, &export.state.tier, &export.state.views))
@@ -244,6 +249,9 @@ pub(crate) fn write_export(dir: &Path, export: &Export) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use trine_query::savings::{Change, DropRule, KeepRule};
+    use trine_store::model::Signal;
+
     use super::*;
     use crate::config::retention_periods::RetentionPeriods;
     use crate::error::wire_text::Refusal;
@@ -438,6 +446,52 @@ mod tests {
         let new = encode_export(&export);
         assert_eq!(new[..new.len() - 32], [&bytes[..bytes.len() - 32], &[1]].concat());
         assert_eq!(decode_export(&new).unwrap(), export);
+    }
+
+    #[test]
+    fn keep_rules_and_drop_rules_keep_their_bytes() {
+        let mut export = sample();
+        export.state.level = Level::THIRD;
+        let keep = KeepRule {
+            id: 0,
+            name: "k".into(),
+            traces: "q".into(),
+            logs: Some("l".into()),
+            share_ppm: 3,
+            created_ms: 4,
+            created_by: "c".into(),
+        };
+        let drop = DropRule {
+            id: 0,
+            name: "d".into(),
+            signal: Signal::Logs,
+            selector: "s".into(),
+            keep_ppm: 5,
+            from_ms: 6,
+            until_ms: 0,
+            created_by: "c".into(),
+        };
+        for (change, bytes) in [
+            (Change::AddKeep(keep), "0000016b017101016c03080163"),
+            (Change::RemoveKeep { name: "x".into() }, "010178"),
+            (Change::MarkKept, "02"),
+            (Change::AddDrop(drop), "03000164020173050c000163"),
+            (Change::EndDrop { name: "d".into(), until_ms: 7 }, "0401640e"),
+            (Change::ForgetDrops { ids: vec![9] }, "050109"),
+        ] {
+            let command = Command::ChangeSavings { tenant: "t".into(), change };
+            assert_eq!(hex(&encode(&command)), format!("01310174{bytes}"));
+            export.state.apply(command);
+        }
+        // One tenant (name, version, mark), its keep rule, its drop rule, three changes, the last id.
+        let table = concat!("0101740701", "0104016b017101016c03080163", "01060164020173050c0e0163", "0307");
+        for is_new in [false, true] {
+            export.state.has_new_defaults = is_new;
+            let bytes = encode_export(&export);
+            let end = format!("0{}{table}", u8::from(is_new));
+            assert!(hex(&bytes[..bytes.len() - 32]).ends_with(&end), "{}", hex(&bytes));
+            assert_eq!(decode_export(&bytes).unwrap(), export);
+        }
     }
 
     #[test]

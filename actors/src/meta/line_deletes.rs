@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use trine_store::limits::{DeleteLines, DeleteTraces};
-use trine_store::model::{Signal, TENANT_BYTES_MAX};
+use trine_store::model::{STORED_TENANT_BYTES_MAX, Signal};
 
 use super::command::Reply;
 use super::state::MetaState;
@@ -18,6 +18,8 @@ const RECORD_BYTES: usize = 256;
 /// Bytes of the open requests of one tenant, and of all. Every shard has a copy of them.
 const TENANT_OPEN_BYTES_MAX: usize = 512 << 10;
 const OPEN_BYTES_MAX: usize = 4 << 20;
+/// Bytes of the requests that only wait for wipes, from which on no traces are deleted. Shards have forgotten these.
+const WIPING_BYTES_MAX: usize = 4 << 20;
 /// Bytes of the processed requests that stay in the list, for one tenant and for all.
 const TENANT_PAST_BYTES_MAX: usize = 512 << 10;
 const PAST_BYTES_MAX: usize = 4 << 20;
@@ -85,6 +87,11 @@ impl LineDelete {
 
     fn bytes(&self) -> usize {
         self.query.len() + RECORD_BYTES
+    }
+
+    /// Whether shards may still know it. Until then it can be cancelled.
+    fn is_in_shards(&self) -> bool {
+        !matches!(self.state, LineDeleteState::Wiping { .. } | LineDeleteState::Processed)
     }
 
     fn is_open(&self) -> bool {
@@ -165,13 +172,17 @@ impl LineDeletes {
         let query_bytes_max =
             if new.signal() == Signal::Traces { DeleteTraces::TEXT_BYTES_MAX } else { QUERY_BYTES_MAX };
         for (what, text, bytes_max) in
-            [("a tenant", &new.tenant, TENANT_BYTES_MAX), ("a query", &new.query, query_bytes_max)]
+            [("a tenant", &new.tenant, STORED_TENANT_BYTES_MAX), ("a query", &new.query, query_bytes_max)]
         {
             if !(1..=bytes_max).contains(&text.len()) {
                 return Err(Refusal::NameBytes { what: what.to_owned(), bytes: text.len(), bytes_max });
             }
         }
-        let open = || self.requests.iter().filter(|request| request.is_open()).chain([&new]);
+        let wiping = self.requests.iter().filter(|request| matches!(request.state, LineDeleteState::Wiping { .. }));
+        if new.signal() == Signal::Traces && wiping.map(LineDelete::bytes).sum::<usize>() > WIPING_BYTES_MAX {
+            return Err(Refusal::WipesFull);
+        }
+        let open = || self.requests.iter().filter(|request| request.is_in_shards()).chain([&new]);
         if open().filter(|request| request.tenant == new.tenant).map(LineDelete::bytes).sum::<usize>()
             > TENANT_OPEN_BYTES_MAX
         {
@@ -362,6 +373,19 @@ mod tests {
         let table = Arc::make_mut(&mut state.line_deletes);
         [(1, Hidden), (2, Hidden), (2, removing([1]))].into_iter().for_each(|(id, to)| table.advance(id, to));
         assert_eq!(table.removed_traces().map(|delete| delete.id).collect::<Vec<_>>(), [2]);
+    }
+
+    #[test]
+    fn wipes_have_room_of_their_own_and_hold_up_no_deletion_of_lines() {
+        let mut table = LineDeletes::default();
+        let traces = |id| LineDelete { query: format!("traces 1 - {}", "0".repeat(128_000)), ..request(id, "t", 0) };
+        for id in 0..33 {
+            table.request(traces(id)).unwrap();
+            let wiping = LineDeleteState::Wiping { wiped: BTreeMap::new() };
+            [Hidden, removing([]), wiping].into_iter().for_each(|to| table.advance(id, to));
+        }
+        assert_eq!(table.request(traces(33)), Err(Refusal::WipesFull));
+        table.request(request(33, "t", QUERY_BYTES_MAX)).unwrap();
     }
 
     #[test]

@@ -96,6 +96,7 @@ impl MetaState {
     }
 
     fn take_tables(&mut self, backup: Self, from: String, at_ms: u64) {
+        Arc::make_mut(&mut self.savings).restore(&backup.savings);
         let Self { mut places, deletes, demotions, settings, rules, tokens, line_deletes, views, .. } = backup;
         places.raise(self.places.horizon_ns);
         (self.places, self.deletes, self.demotions) = (places, deletes, demotions);

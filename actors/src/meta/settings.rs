@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use trine_store::model::TENANT_BYTES_MAX;
+use trine_store::model::tenant::Companion;
 
 pub use document::{AttributeAction, AttributeRule, BlockedQuery, DocumentError, OtlpRules};
 pub use import::{ImportError, ImportedLimits, LimitsSource, import_limits};
@@ -34,6 +35,8 @@ const WAITING_MAX: usize = 64;
 const CHANGES_MAX: usize = 128;
 /// Bytes of all lists of one change.
 const LISTS_BYTES_MAX: usize = 128 << 10;
+/// Retention of the tables of usage.
+const USAGE_AGE_MS: u64 = 90 * setting::DAY_MS;
 
 /// Values by setting. The meaning and unit of a value are those of its [`Setting`].
 pub type Row = BTreeMap<Setting, SettingValue>;
@@ -82,11 +85,25 @@ impl SettingsRows {
         row?.get(&setting).cloned()
     }
 
-    /// Retention of every tenant. For logs, it is that of the streams that are kept longest.
+    /// Retention of every tenant and companion. For logs, it is that of the streams that are kept longest.
     pub fn ages(&self) -> RetentionPeriods {
-        let ages = |tenant| Setting::AGES.map(|setting| self.longest_age_ms(tenant, setting));
-        let tenants_ms = self.tenants.keys().map(|tenant| (tenant.clone(), ages(Some(tenant)))).collect();
+        let ages = |tenant: Option<&str>| Setting::AGES.map(|setting| self.longest_age_ms(tenant, setting));
+        let owners = self.tenants.iter().filter(|(_, row)| row.contains_key(&Setting::RetentionKept));
+        let kinds = [Companion::Kept, Companion::Usage].map(|kind| kind.suffix().to_owned());
+        let names = self.tenants.keys().cloned().chain(kinds).chain(owners.map(|(owner, _)| Companion::Kept.of(owner)));
+        let tenants_ms = names.map(|name| (name.clone(), ages(Some(&name)))).collect();
         RetentionPeriods { all_ms: ages(None), tenants_ms }
+    }
+
+    /// Retention of a companion's facts, in ms. `None` for other tenants, and for signals that the companion never has.
+    fn companion_age_ms(&self, name: &str, setting: Setting) -> Option<u64> {
+        match (Companion::split(name)?, setting) {
+            ((owner, Companion::Kept), Setting::RetentionLogs | Setting::RetentionTraces) => {
+                Some(self.get(Some(owner), Setting::RetentionKept))
+            }
+            ((_, Companion::Usage), Setting::RetentionLogs) => Some(USAGE_AGE_MS),
+            _ => None,
+        }
     }
 
     /// Replicas of a shard once the cluster has as many nodes.

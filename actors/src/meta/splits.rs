@@ -84,7 +84,9 @@ impl MetaState {
         let running = self.balance.open.iter().filter(|operation| operation.state == OperationState::Running);
         let cuts = running.filter_map(|operation| match &operation.work.task()?.kind {
             TaskKind::Split { cuts, .. } => Some((operation.id.clone(), cuts.clone())),
-            TaskKind::Backup { .. } | TaskKind::Verify { .. } | TaskKind::Restore { .. } => None,
+            TaskKind::Backup { .. } | TaskKind::Verify { .. } | TaskKind::Restore { .. } | TaskKind::Keep { .. } => {
+                None
+            }
         });
         for (id, mut cuts) in cuts.collect::<Vec<_>>() {
             cuts.retain(|cut| self.slots.binary_search_by_key(cut, |(first, _)| *first).is_err());

@@ -13,6 +13,7 @@ use super::operations::Balance;
 use super::origins::{Aside, Origin};
 use super::restore::Restored;
 use super::rules::StoredGroups;
+use super::savings::SavingsTable;
 use super::settings::SettingsTable;
 use super::splits::Splits;
 use super::spread::StreamPlaces;
@@ -229,6 +230,9 @@ pub struct MetaState {
     /// Whether the cluster was founded at level 3 or later.
     #[serde(skip)]
     pub has_new_defaults: bool,
+    /// Keep rules and drop rules.
+    #[serde(skip)]
+    pub savings: Arc<SavingsTable>,
 }
 
 impl MetaState {

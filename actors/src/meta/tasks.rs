@@ -1,4 +1,4 @@
-//! Operations that move no replicas: backups, their verification, restores and splits.
+//! Operations that move no replicas: backups, their verification, restores, splits and the passes of keep rules.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,8 @@ pub enum TaskKind {
     Restore { from: String, backup: String, at_ms: u64, shards: u32 },
     /// `cuts` has the first slot of each new shard.
     Split { shard: u32, cuts: Vec<u16> },
+    /// The pass of a new keep rule over the stored traces. From level 3 on.
+    Keep { tenant: String, rule: String },
 }
 
 /// Result of a task.
@@ -57,6 +59,7 @@ impl TaskKind {
             Self::Verify { .. } => "verify",
             Self::Restore { .. } => "restore",
             Self::Split { .. } => "split",
+            Self::Keep { .. } => "keep",
         }
     }
 
@@ -112,6 +115,7 @@ impl MetaState {
     pub(super) fn check_task(&self, new: &TaskKind) -> Result<(), Refusal> {
         let excludes = |open: &TaskKind| match (open, new) {
             (TaskKind::Split { shard, .. }, TaskKind::Split { shard: other, .. }) => shard == other,
+            (TaskKind::Keep { .. }, _) => false,
             (TaskKind::Restore { .. }, _) | (_, TaskKind::Restore { .. }) => true,
             _ => open.word() == new.word(),
         };
@@ -120,6 +124,9 @@ impl MetaState {
         }
         match new {
             TaskKind::Split { shard, cuts } => self.check_split(*shard, cuts),
+            TaskKind::Keep { .. } => {
+                (self.level >= Level::THIRD).then_some(()).ok_or(Refusal::NeedsLevel { level: Level::THIRD.number() })
+            }
             TaskKind::Backup { to: path, .. }
             | TaskKind::Verify { from: path, .. }
             | TaskKind::Restore { from: path, .. } => {
@@ -181,6 +188,18 @@ mod tests {
         meta.start_operation(NewOperation::automatic(kind.into(), 0)).unwrap();
         assert_eq!(meta.end_task("op-1", 1, Outcome { problems: vec!["a block".into()], ..outcome }), Reply::Done);
         meta
+    }
+
+    #[test]
+    fn passes_of_keep_rules_have_their_format_need_level_3_and_run_side_by_side() {
+        let pass = |rule: &str| TaskKind::Keep { tenant: "t".into(), rule: rule.into() };
+        assert!(crate::meta::encode(&pass("a")).ends_with(b"\x04\x01t\x01a"));
+        for (level, is_taken) in [(Level::SECOND, false), (Level::THIRD, true)] {
+            let mut meta = MetaState { level, ..MetaState::default() };
+            for rule in ["a", "b"] {
+                assert_eq!(meta.start_operation(NewOperation::automatic(pass(rule).into(), 0)).is_ok(), is_taken);
+            }
+        }
     }
 
     #[test]

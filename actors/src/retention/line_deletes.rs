@@ -76,7 +76,7 @@ pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), N
                 info!(id, tenant = request.tenant, "the lines of a delete request are removed from all blocks");
                 to(LineDeleteState::Processed)
             }
-            still if still == *left => return Ok(()),
+            still if !is_progress(left, &still) => return Ok(()),
             still => to(LineDeleteState::Removing { left: still }),
         },
         LineDeleteState::Wiping { .. } => {
@@ -96,6 +96,12 @@ pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), N
     Ok(())
 }
 
+/// Whether the shards that are left may become those that still remove. The metadata adds no shard to them, so the parent of a
+/// split must stay until its child is done.
+fn is_progress(left: &BTreeSet<u32>, still: &BTreeSet<u32>) -> bool {
+    still.len() < left.len() && still.is_subset(left)
+}
+
 /// Has shards apply a step. Returns those that still hide lines of the request.
 async fn apply(
     context: &Arc<NodeContext>,
@@ -107,4 +113,15 @@ async fn apply(
     LinesStep { step, delete: request.lines() }.encode(&mut lines);
     let asked = proto::DeleteRequest { lines: Bytes::from(lines), ..Default::default() };
     in_shards(context, shards, &asked, Instant::now() + PATIENCE).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parent_is_asked_until_its_new_child_is_done() {
+        let progress = |still: &[u32]| is_progress(&[0, 1].into(), &still.iter().copied().collect());
+        assert!(progress(&[1]) && !progress(&[0, 1]) && !progress(&[2]) && !progress(&[1, 2]));
+    }
 }

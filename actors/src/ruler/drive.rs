@@ -266,6 +266,7 @@ impl<G: RuleEnv> Drive<G> {
 
     /// Evaluates the group at a time. Repeats that while a shard is missing, because its absence would end alerts.
     async fn evaluate(&mut self, state: &GroupState, at_ms: i64, which: Which) -> Result<Round, Lost> {
+        self.env.note(&self.key.tenant, &self.group);
         let mut reminded_ms = self.env.now_ms();
         loop {
             let (started, began_ms) = (Instant::now(), self.env.now_ms());

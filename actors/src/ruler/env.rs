@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use trine_query::rules::evaluate::{Evaluation, Surroundings};
+use trine_query::rules::evaluate::{Evaluation, PlannedGroup, Surroundings};
 use trine_query::rules::overlay::Overlay;
 use trine_store::model::Slot;
 
@@ -72,6 +72,9 @@ pub(super) trait RuleEnv: Send + Sync + 'static {
     /// Surroundings of one evaluation, whose queries may miss later writes. Each query may take as long as `patience`.
     fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings;
 
+    /// Counts an evaluation as a read of its data.
+    fn note(&self, _tenant: &str, _group: &PlannedGroup) {}
+
     /// Whether a majority confirms that the node leads a shard.
     fn leads(&self, shard: u32) -> impl Future<Output = bool> + Send;
 
@@ -133,6 +136,12 @@ impl RuleEnv for Ruler {
         // Rules find the results of earlier rules in the overlay, so the whole group needs only one confirmation.
         let overlay = Arc::new(Overlay::before(Arc::new(self.scatter.as_of_now())));
         Surroundings { overlay, ..Self::surroundings(self, tenant, around, patience) }
+    }
+
+    fn note(&self, tenant: &str, group: &PlannedGroup) {
+        if let Some(notes) = self.context.notes.get() {
+            notes.note_rules(tenant, group.language, &group.group.rules);
+        }
     }
 
     async fn leads(&self, shard: u32) -> bool {

@@ -81,7 +81,7 @@ impl Accounts {
     fn take(&mut self, item: Result<Item>) -> Result<Item> {
         match &item {
             Err(_) => self.over = true,
-            Ok(Item::Frame(_)) => {}
+            Ok(Item::Frame(_) | Item::Note(_)) => {}
             Ok(Item::ShardDone(account)) => {
                 let shard = account.shard;
                 if self.left.tick(shard) == Some(false) {
@@ -125,7 +125,7 @@ mod tests {
         let shards = vec![3, 4];
         let out = accounted(stream::iter(items), shards, "n1".into(), strict).collect::<Vec<_>>().await;
         let say = |item: Result<Item>| match item {
-            Ok(Item::Frame(_)) => "frame".to_owned(),
+            Ok(Item::Frame(_) | Item::Note(_)) => "frame".to_owned(),
             Ok(Item::ShardDone(ShardAnswer { shard, error: None, .. })) => shard.to_string(),
             Ok(Item::ShardDone(ShardAnswer { shard, .. })) => format!("{shard} missing"),
             Err(Error::ShardMissing(_)) => "error: missing".to_owned(),

@@ -209,7 +209,7 @@ mod tests {
         let mut items = driven(async {}, rx);
         while let Some(item) = items.next().await {
             match item.unwrap() {
-                Item::Frame(_) => frames += 1,
+                Item::Frame(_) | Item::Note(_) => frames += 1,
                 Item::ShardDone(account) => shards.push(account.shard),
             }
         }

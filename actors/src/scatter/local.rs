@@ -148,7 +148,7 @@ impl ClusterScatter {
         asked: &Asked,
         tx: &mpsc::Sender<Replies>,
     ) -> Result<ColdPart> {
-        let tenant = work.1.clone();
+        let tenant = self.queue.as_ref().unwrap_or(&work.1).clone();
         if let Some(cost) = cost.filter(|cost| inline::fits(*cost))
             && let Some(slot) = self.pool.free_slot(&tenant)
             && let Some((ran, frames)) = inline::run(cost, slot, work.clone()).await

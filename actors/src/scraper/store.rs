@@ -7,9 +7,10 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tracing::warn;
 use trine_collect::scrape::{Item, Memory, Samples, ScrapeEnv};
+use trine_query::drop_rules::{Dropped, Dropper};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{STALE_NAN_BITS, Signal, TenantDemotions};
-use trine_store::part::MetricsPartBuilder;
+use trine_store::part::{MetricsPartBuilder, SampleKind};
 use trine_store::shard::PartOutcome;
 
 use super::ClusterEnv;
@@ -21,6 +22,8 @@ use crate::ingest::sample_parts::Parts;
 const TOGETHER_PATIENCE: Duration = Duration::from_secs(2);
 /// The first pause before a part is sent again. Each one is twice as long.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Longest wait of a starting node for the newest drop rules, in such pauses.
+const RULES_PAUSES_MAX: u32 = 4;
 /// More samples are put into parts on the pool.
 const INLINE_SAMPLES_MAX: u64 = 30_000;
 
@@ -35,7 +38,15 @@ pub(super) async fn store(
     let intake = &env.ledger.intake;
     let reject = |reason, count| intake.reject(tenant, Signal::Metrics, reason, count);
     scrapes.iter().flat_map(|scrape| &scrape.refused).for_each(|(reason, count)| reject(reason, *count));
-    let count = scrapes.iter().map(Samples::count).sum();
+    let count: u64 = scrapes.iter().map(Samples::count).sum();
+    until_rules_are_known(&env.context).await;
+    let (context, owner) = (env.context.clone(), tenant.clone());
+    // The scrapes hold the memory of the parts.
+    let split = move || (parts(&context, &owner, &scrapes), scrapes);
+    let split = if count > INLINE_SAMPLES_MAX { env.context.pool.run(split).await } else { Ok(split()) };
+    let Ok(((parts, dropped), scrapes)) = split else { return 0 };
+    intake.count_dropped(tenant, Signal::Metrics, &dropped);
+    let count = count.saturating_sub(dropped.amount);
     while let Err(over) = env.limits.admit(tenant, Signal::Metrics, count).await {
         let is_late = env.now_ms().saturating_add(over.retry_after.as_millis() as i64) >= until_ms;
         if is_late || memory.hold_spare(0).is_none() {
@@ -44,11 +55,6 @@ pub(super) async fn store(
         }
         tokio::time::sleep(over.retry_after.max(RETRY_PAUSE)).await;
     }
-    let (context, owner) = (env.context.clone(), tenant.clone());
-    // The scrapes hold the memory of the parts.
-    let split = move || (parts(&context, &owner, &scrapes), scrapes);
-    let split = if count > INLINE_SAMPLES_MAX { env.context.pool.run(split).await } else { Ok(split()) };
-    let Ok((parts, scrapes)) = split else { return 0 };
     let on_their_way: Vec<_> = parts.iter().map(|(_, part)| intake.begin(std::iter::once(part))).collect();
     let together = tokio::time::timeout(TOGETHER_PATIENCE, env.router.write(parts.clone())).await;
     drop(scrapes);
@@ -66,6 +72,16 @@ pub(super) async fn store(
         part.acknowledge(&[outcome]);
     }
     conflicts
+}
+
+/// Waits while a starting node has only the metadata from before its stop.
+async fn until_rules_are_known(context: &NodeContext) {
+    for _ in 0..RULES_PAUSES_MAX {
+        if context.has_served() || context.meta.get().is_none_or(|meta| meta.group.has_caught_up()) {
+            return;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
 }
 
 /// Tries until `until_ms`, but only once if the scrapes need the memory.
@@ -87,24 +103,35 @@ async fn write_alone(
     }
 }
 
-/// Splits the scrapes of a tenant by shard.
-fn parts(context: &NodeContext, tenant: &str, scrapes: &[Samples]) -> Vec<(u32, Bytes)> {
+/// Splits the scrapes of a tenant by shard, without the facts that its rules drop.
+fn parts(context: &NodeContext, tenant: &str, scrapes: &[Samples]) -> (Vec<(u32, Bytes)>, Dropped) {
+    let rules = context.drops(tenant);
+    let mut dropper = rules.as_deref().and_then(|rules| rules.dropper(Signal::Metrics));
+    let mut drops = |key: &[u8], time_ms: i64, item: Item<'_>| {
+        let is_sample =
+            matches!(item, Item::Float(_) | Item::Blob(SampleKind::IntHistogram | SampleKind::FloatHistogram, _));
+        dropper.as_mut().is_some_and(|dropper| dropper.select(key) && dropper.drops_at(time_ms, is_sample))
+    };
     let demotions = context.meta.get().and_then(|meta| meta.demotions.borrow().of(tenant));
     let mut parts = Parts::new(tenant, 0, |slot| context.shard_of(slot));
     for scrape in scrapes {
-        let write = |hash, key: &[u8], time_ms, item: Item<'_>| {
+        let mut write = |hash, key: &[u8], time_ms, item: Item<'_>| {
             parts.write_hashed(hash, key, |part: &mut MetricsPartBuilder, series| match item {
                 Item::Float(bits) => part.floats(series, std::iter::once((time_ms, bits))),
                 Item::Blob(kind, payload) => part.blob(series, kind, time_ms, payload),
             });
         };
         match &demotions {
-            Some(demotions) => for_each_demoted(scrape, tenant, demotions, write),
-            None => scrape.for_each(write),
+            Some(demotions) => for_each_demoted(scrape, tenant, demotions, &mut drops, write),
+            None => scrape.for_each(|hash, key, time_ms, item| {
+                if !drops(key, time_ms, item) {
+                    write(hash, key, time_ms, item);
+                }
+            }),
         }
         scrape.families().iter().for_each(|family| parts.metadata(family));
     }
-    parts.finish()
+    (parts.finish(), dropper.map(Dropper::finish).unwrap_or_default())
 }
 
 /// Gives the samples of a scrape without their demoted labels. Several lines may then have one series, so the end of one
@@ -113,12 +140,13 @@ fn for_each_demoted(
     scrape: &Samples,
     tenant: &str,
     demotions: &TenantDemotions,
+    mut drops: impl FnMut(&[u8], i64, Item<'_>) -> bool,
     mut each: impl FnMut(u64, &[u8], i64, Item<'_>),
 ) {
     let (mut without, mut demoted) = (Vec::new(), HashSet::new());
     let rules = |key: &[u8], time_ms| demotions.of_series(key).filter(|rules| rules.at(time_ms).any());
     scrape.for_each(|hash, key, time_ms, item| match rules(key, time_ms) {
-        _ if item == Item::Float(STALE_NAN_BITS) => {}
+        _ if item == Item::Float(STALE_NAN_BITS) || drops(key, time_ms, item) => {}
         Some(rules) => {
             rules.rewrite(key, rules.at(time_ms), &mut without);
             demoted.insert(key_hash(tenant, &without));
@@ -127,7 +155,11 @@ fn for_each_demoted(
         None => each(hash, key, time_ms, item),
     });
     scrape.for_each(|hash, key, time_ms, item| {
-        if item == Item::Float(STALE_NAN_BITS) && !demoted.contains(&hash) && rules(key, time_ms).is_none() {
+        if item == Item::Float(STALE_NAN_BITS)
+            && !demoted.contains(&hash)
+            && rules(key, time_ms).is_none()
+            && !drops(key, time_ms, item)
+        {
             each(hash, key, time_ms, item);
         }
     });

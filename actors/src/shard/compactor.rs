@@ -19,6 +19,7 @@ use super::cutoffs::{cutoffs_of, needed};
 use super::evicted::{cold_inputs, is_worth_rewrite};
 use super::expiry::Expiry;
 use super::handle::{ShardHandle, SubmitError};
+use super::remnants::{are_readable, remnants, without_usage};
 use super::room::{Room, unit_of};
 use super::stream_ages::{Searched, next_change};
 use crate::config::retention_periods::{RetentionPeriods, SignalAges};
@@ -201,10 +202,11 @@ async fn plan_compactions(
             match expiry(times.iter().map(|(tenant, min, max)| (*tenant, *min, *max)), &cutoffs, now) {
                 shard::Expiry::Wholly => Some(shard::Expiry::Wholly),
                 _ if with_expired_stream.as_ref() == Some(&entry.file) => Some(shard::Expiry::Partly),
-                shard::Expiry::Partly
-                    if entry.cold.is_some() && !is_worth_rewrite(&view, entry, times, &cutoffs, now) =>
-                {
-                    Some(shard::Expiry::Kept)
+                shard::Expiry::Partly => {
+                    let times = without_usage(times);
+                    let is_due = expiry(times.iter().copied(), &cutoffs, now) != shard::Expiry::Kept
+                        && (entry.cold.is_none() || is_worth_rewrite(&view, entry, &times, &cutoffs, now));
+                    Some(if is_due { shard::Expiry::Partly } else { shard::Expiry::Kept })
                 }
                 other => Some(other),
             }
@@ -214,10 +216,14 @@ async fn plan_compactions(
         let mut request = plan(&policy, &manifest, signal, now_ms, &expiry_of);
         // The leader fetches cold inputs first, so that an outage of the bucket holds up no other compaction.
         let cold = |request: &CompactRequest| cold_inputs(&view, request, &cutoffs);
-        if let Some(files) = request.as_ref().map(cold).filter(|files| !files.is_empty()) {
+        let in_bucket = |request: &CompactRequest| remnants(&view, request, &cutoffs);
+        let files = request.as_ref().map(cold).unwrap_or_default();
+        let blocks = request.as_ref().map(in_bucket).unwrap_or_default();
+        if !files.is_empty() || !are_readable(blocks, cutoffs.clone()).await {
             wanted.extend(files);
             let of_local = |entry: &BlockEntry| expiry_of(entry).filter(|_| entry.cold.is_none());
-            request = plan(&policy, &manifest, signal, now_ms, &of_local).filter(|request| cold(request).is_empty());
+            request = plan(&policy, &manifest, signal, now_ms, &of_local)
+                .filter(|request| cold(request).is_empty() && in_bucket(request).is_empty());
         }
         // A lost block comes back or its replica is replaced; until then there is nothing to merge it with.
         let Some(request) = request.filter(|request| !request.inputs.iter().any(|file| lost.contains_key(file))) else {

@@ -11,19 +11,22 @@ use trine_store::shard::{BlockEntry, CompactRequest, Expiry, ShardView, expiry};
 
 use super::error::WorkError;
 use super::handle::ShardHandle;
+use super::remnants::remnants;
 use super::repair::PutIn;
 use super::room::unit_of;
 
 /// Time for which expired data may stay in a cold block. Most blocks expire as a whole before, without a request.
 const REWRITE_AFTER_MS: i64 = 7 * 24 * 3_600_000;
 
-/// The cold inputs whose content a compaction reads. The footer is enough for one that has expired as a whole.
+/// The cold inputs that a compaction needs on the disk. The footer is enough for one that has expired as a whole.
 pub(super) fn cold_inputs(view: &ShardView, request: &CompactRequest, cutoffs: &Cutoffs) -> Vec<String> {
     let cold = view.cold_times(request.signal);
     let is_read = |file: &&String| {
         cold.get(file.as_str()).into_iter().flatten().any(|(tenant, _, last)| *last >= cutoffs.of(tenant))
     };
-    request.inputs.iter().filter(is_read).cloned().collect()
+    let in_bucket = remnants(view, request, cutoffs);
+    let is_fetched = |file: &&String| in_bucket.iter().all(|block| block.name() != file.as_str());
+    request.inputs.iter().filter(is_read).filter(is_fetched).cloned().collect()
 }
 
 /// Whether a cold block that has partly expired is worth a download. `now` has the signal's unit.

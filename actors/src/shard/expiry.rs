@@ -1,9 +1,10 @@
 //! Retention and time by which leaders expire facts. The service `settings` keeps them up to date.
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::time::Instant;
 use tracing::error;
 
@@ -17,6 +18,8 @@ const FRESH: Duration = Duration::from_secs(30);
 pub struct Expiry {
     agreed: ArcSwapOption<Agreed>,
     failed: AtomicU64,
+    /// Unix ms up to which all shards have copied, by the id of the keep rule.
+    pub(crate) copied_ms: ArcSwap<BTreeMap<u64, i64>>,
 }
 
 #[derive(Debug)]

@@ -207,7 +207,7 @@ impl ShardActor {
         self.publish_pending();
         let lost = self.observed.lost.load();
         let is_sound = |c: &&Compaction| c.request.inputs.iter().all(|file| !lost.contains_key(file));
-        // The service `tier` fetches cold inputs, so that no merge waits for the bucket.
+        // The service `tier` fetches cold inputs, so that a merge reads at most a remnant from the bucket.
         let is_local = |c: &&Compaction| cold_inputs(&self.observed.view.load(), &c.request, &c.cutoffs).is_empty();
         let ready = self.state.pending().iter().filter(|c| c.is_ready(&manifest)).filter(is_local).find(is_sound);
         let Some(job) = ready.map(|c| CompactJob::new(c, &manifest, &self.config)) else { return };

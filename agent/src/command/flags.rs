@@ -16,7 +16,7 @@ const EXAMPLES: &str = "Examples:
   trine agent --config config.yml --stdin --dry-run --inspect < app.log
 
 SIGHUP reads the files again. A file with an error changes nothing. SIGTERM stops the agent, and the next start \
-sends the data that is left in the outbox.";
+sends the rest of the outbox.";
 
 const STATUS_EXAMPLES: &str = "Examples:
   trine agent status
@@ -41,7 +41,7 @@ pub struct Flags {
     /// Print the lines instead of sending them. Positions and outboxes stay untouched.
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Print the changes that each stage makes to each line.
+    /// Print each stage's changes to each line.
     #[arg(long, requires_all = ["stdin", "dry_run"])]
     pub(super) inspect: bool,
 }

@@ -20,16 +20,16 @@ pub struct Options {
     /// File with the token for --url. It is read for each request.
     #[arg(long, env = "TRINE_AGENT_TOKEN_FILE", value_name = "FILE", requires = "url")]
     pub token_file: Option<PathBuf>,
-    /// PEM file with the certificate authority (CA) of the certificate of --url [default: those of the system].
+    /// PEM file with the certificate authority (CA) of --url [default: those of the system].
     #[arg(long, env = "TRINE_AGENT_CA_FILE", value_name = "FILE", requires = "url")]
     pub ca_file: Option<PathBuf>,
-    /// Labels that all clients add to log lines, with commas between them.
+    /// Labels that all clients add to log lines, comma-separated.
     #[arg(long, env = "TRINE_AGENT_EXTERNAL_LABELS", value_name = "NAME=VALUE", value_delimiter = ',')]
     pub external_labels: Vec<Label>,
     /// Promtail's configuration file [default: the logs of pods, or else the journal and Docker's containers].
     #[arg(long = "config", alias = "config-file", env = "TRINE_AGENT_CONFIG_FILE", value_name = "FILE")]
     pub config_file: Option<PathBuf>,
-    /// Replace `${NAME}` in the configuration file by variables of the environment.
+    /// Replace `${NAME}` in the configuration file by environment variables.
     #[arg(long, env = "TRINE_AGENT_CONFIG_EXPAND_ENV", value_parser = FalseyValueParser::new())]
     pub config_expand_env: bool,
     /// File in Prometheus' format, with the jobs that scrape metrics on this node.
@@ -65,7 +65,7 @@ pub struct Options {
     /// Name of this node in Kubernetes [default: the variable HOSTNAME, or else the name of the host].
     #[arg(long, env = "TRINE_AGENT_NODE_NAME", value_name = "NAME")]
     pub node_name: Option<String>,
-    /// File with the address of Kubernetes and the credentials for it [default: those of the agent's pod].
+    /// File with Kubernetes' address and credentials [default: those of the agent's pod].
     #[arg(long, env = "TRINE_AGENT_KUBECONFIG", value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
     /// Folder with the logs of pods [default: /var/log/pods].
@@ -77,7 +77,7 @@ pub struct Options {
     /// Folder with Docker's containers [default: /var/lib/docker/containers].
     #[arg(long, env = "TRINE_AGENT_DOCKER_DIR", value_name = "DIR")]
     pub docker_dir: Option<PathBuf>,
-    /// Min level of the messages in the agent's own log [default: info].
+    /// Min level of the agent's own log [default: info].
     #[arg(long, env = "TRINE_AGENT_LOG_LEVEL", value_name = "LEVEL", value_enum)]
     pub log_level: Option<LogLevel>,
     /// Form of the agent's own log [default: text].

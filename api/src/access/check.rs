@@ -60,6 +60,7 @@ pub(super) fn admit<'t>(
         Rule::Read => &["read"],
         Rule::ReadRules => &["read", "rules"],
         Rule::Rules => &["write", "rules"],
+        Rule::Keep => &["write"],
         Rule::Write | Rule::Export => &["write", "ingest"],
     };
     if !scopes.iter().any(|scope| holder.has(scope)) {

@@ -23,6 +23,8 @@ pub enum Rule {
     ReadRules,
     /// `write` or `rules` for the request's tenant.
     Rules,
+    /// `write` for the request's tenant. The token of an agent is not enough.
+    Keep,
     /// `delete` for the request's tenant, or `admin`.
     Delete,
     /// `read` for all tenants, or `admin`: the answer is about the whole node.
@@ -56,11 +58,15 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/trine/v1/overview", R::AnyToken, F::Admin),
         ("/trine/v1/links", R::Read, F::Admin),
         ("/trine/v1/explain", R::Read, F::Admin),
+        ("/trine/v1/usage", R::Read, F::Admin),
         ("/trine/v1/backtest", R::Read, F::Admin),
         ("/trine/v1/alerting", R::Rules, F::Admin),
         ("/trine/v1/silences*", R::Rules, F::Admin),
+        ("/trine/v1/keep/rules*", R::Rules, F::Admin),
+        ("/trine/v1/keep/traces/*", R::Keep, F::Admin),
         ("/trine/v1/views*", R::Rules, F::Admin),
         ("/trine/v1/deletions*", R::Delete, F::Admin),
+        ("/trine/v1/drop/*", R::Delete, F::Admin),
         ("/metrics", R::AllTenants, F::RemoteWrite),
         ("/admin/v1/*", R::Admin, F::Admin),
         ("/-/*", R::Admin, F::RemoteWrite),
@@ -127,6 +133,8 @@ pub fn rule_of(path: &str, method: &Method) -> Rule {
         // A browser asks what it may send, without credentials. Services of gRPC answer calls by any method.
         _ if *method == Method::OPTIONS && family != Family::Grpc => Rule::Open,
         Rule::Rules if matches!(*method, Method::GET | Method::HEAD) => Rule::ReadRules,
+        // The warnings of queries name drop rules, so readers may look them up.
+        Rule::Delete if *method == Method::GET && path == "/trine/v1/drop/rules" => Rule::Read,
         rule => rule,
     }
 }
@@ -134,7 +142,7 @@ pub fn rule_of(path: &str, method: &Method) -> Rule {
 /// Whether a request changes the cluster or the rules of a tenant, or deletes data. Data that agents send are no change.
 pub(super) fn is_change(path: &str, method: &Method) -> bool {
     !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
-        && row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::Rules | Rule::Delete))
+        && row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::Rules | Rule::Keep | Rule::Delete))
 }
 
 /// The protocol that words a refusal.

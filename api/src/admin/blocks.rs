@@ -2,6 +2,7 @@
 use axum::Json;
 use axum::extract::Query;
 use trine_protocol::admin::AdminBlocks;
+use trine_protocol::tenant::owner_of;
 use utoipa_axum::routes;
 
 use super::handler::{Answer, Known, Routes};
@@ -28,6 +29,11 @@ struct BlocksParams {
     responses((status = 200, body = AdminBlocks), (status = 400, description = "the tenant is not valid"))
 )]
 async fn blocks(Known(node): Known, Query(params): Query<BlocksParams>) -> Answer<AdminBlocks> {
-    params.tenant.as_deref().map_or(Ok(()), check_name).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    params
+        .tenant
+        .as_deref()
+        .map(owner_of)
+        .map_or(Ok(()), check_name)
+        .map_err(|error| ApiError::BadRequest(error.to_string()))?;
     Ok(Json(node.api.blocks().blocks(params.tenant.as_deref()).await))
 }

@@ -10,6 +10,7 @@ use http::StatusCode;
 use trine_protocol::deletions::{DeletionList, NewDeletion, Receipt, id_of, id_text};
 
 use self::find::{Found, Target};
+use crate::backend::NotChanged;
 use crate::credentials::Changed;
 use crate::error::{ApiError, Family, failures};
 use crate::request::call::{Call, Outcome, delete, get, ingest, parse_like};
@@ -49,19 +50,23 @@ async fn take(call: &Call) -> Result<Receipt, ApiError> {
     }
     let new: NewDeletion = parse_like(&call.body, "a deletion", EXAMPLE)?;
     let Found { target, receipt } = find::find(call, &new).await?;
-    if receipt.amount.is_empty() {
+    if receipt.is_empty() && !new.expired {
         return Ok(receipt);
     }
     if receipt.needs_force && !new.force && !new.dry_run {
         return Err(ApiError::Conflict(format!(
-            "the query matches {}, which is more than is likely meant, so nothing was deleted; narrow it, or add --force \
+            "the query matches {}{}, which is more than is likely meant, so nothing was deleted; narrow it, or add --force \
              (\"force\": true)",
-            receipt.amount
+            if receipt.has_more { "over " } else { "" },
+            receipt.summary()
         )));
     }
     let signal = target.signal();
     let id = if new.dry_run { None } else { carry_out(call, target, new.query.as_deref()).await? };
-    let (cancel_until_ms, copies) = call.api.deletions().outlook(&call.tenant, signal, id).await;
+    let (cancel_until_ms, mut copies) = call.api.deletions().outlook(&call.tenant, signal, id).await;
+    if !receipt.unknown_trace_ids.is_empty() && !new.expired {
+        copies.outside.push("expired spans of the ids that were not found; add --expired for these".to_owned());
+    }
     Ok(Receipt { id: id.map(id_text), cancel_until_ms, copies: Some(copies), ..receipt })
 }
 
@@ -78,10 +83,11 @@ async fn carry_out(call: &Call, target: Target, query: Option<&str>) -> Result<O
     })
 }
 
-fn change_of(Receipt { id, amount, dry_run, .. }: &Receipt) -> Changed {
-    Changed(match id {
+fn change_of(receipt: &Receipt) -> Changed {
+    let amount = receipt.summary();
+    Changed(match &receipt.id {
         Some(id) => format!("request {id}: {amount}"),
-        None if *dry_run => format!("dry run: {amount}"),
+        None if receipt.dry_run => format!("dry run: {amount}"),
         None => format!("deleted {amount}"),
     })
 }
@@ -92,8 +98,16 @@ async fn list(call: Call) -> Outcome {
 
 /// Answers once queries see the data again.
 async fn cancel(call: Call) -> Outcome {
-    let unknown = || ApiError::NotFound("no such deletion; `trine delete list` shows the ids".to_owned());
+    let unknown = || {
+        ApiError::NotFound(format!(
+            "the tenant {} has no such deletion, or it is already cancelled; check --tenant and `trine delete list`",
+            call.tenant
+        ))
+    };
     let id = id_of(call.path("id")).ok_or_else(unknown)?;
-    call.api.deletions().cancel_line_delete(&call.tenant, id, call.params.get("force") == Some("true")).await?;
-    Ok(reply::empty(StatusCode::NO_CONTENT))
+    match call.api.deletions().cancel_line_delete(&call.tenant, id, call.params.get("force") == Some("true")).await {
+        Ok(()) => Ok(reply::empty(StatusCode::NO_CONTENT)),
+        Err(NotChanged::Unknown(_)) => Err(unknown()),
+        Err(error) => Err(error.into()),
+    }
 }

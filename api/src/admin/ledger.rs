@@ -22,8 +22,9 @@ struct LedgerParams {
 #[utoipa::path(get, path = "/admin/v1/ledger", params(LedgerParams), responses((status = 200, body = AdminLedger)))]
 async fn ledger(Known(node): Known, Query(params): Query<LedgerParams>) -> Json<AdminLedger> {
     let mut ledger = node.api.accounts().ledger().await;
-    if let Some(tenant) = params.tenant {
-        ledger.retain(&tenant);
+    match params.tenant {
+        Some(tenant) => ledger.retain(&tenant),
+        None => ledger.hide_usage(),
     }
     Json(ledger)
 }

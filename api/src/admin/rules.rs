@@ -17,8 +17,8 @@ use super::handler::{Known, Refused, Routes};
 use crate::backend::BacktestEvent;
 use crate::credentials::Holder;
 use crate::error::{ApiError, Family};
-use crate::request::reply;
 use crate::request::tenant::{TENANT_DEFAULT, check_name, tenant_of};
+use crate::request::{completeness, dropped, reply};
 use crate::state::Api;
 
 pub(super) fn routes() -> Routes {
@@ -112,13 +112,19 @@ fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]
         RulesLanguage::Promql => Language::PromQl,
         RulesLanguage::Logql => Language::LogQl,
     };
-    let events = api.rules().backtest(&tenant, (language, groups(body, language)?), (start_ms, end_ms))?;
+    let groups = groups(body, language)?;
+    let rules = groups.iter().flat_map(|group| &group.rules).map(|rule| (language, rule.name(), &*rule.expr));
+    let warning = dropped::of_rules(api, &tenant, rules, (start_ms, end_ms));
+    let events = api.rules().backtest(&tenant, (language, groups), (start_ms, end_ms))?;
     let lines = while_progressing(events, api.config().query_timeout(None)).map(|event: BacktestEvent| {
         let mut line = serde_json::to_vec(&event)?;
         line.push(b'\n');
         Ok::<_, serde_json::Error>(Bytes::from(line))
     });
-    Ok(reply::with_type(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines)))
+    Ok(completeness::warned(
+        reply::with_type(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines)),
+        warning,
+    ))
 }
 
 /// Ends a backtest whose next step takes as long as several queries may. It would ask a blocked disk again for hours.

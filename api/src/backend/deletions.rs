@@ -45,7 +45,7 @@ pub trait Deletions: Send + Sync + 'static {
 pub struct FoundTraces {
     pub ids: BTreeSet<[u8; 16]>,
     pub spans: u64,
-    /// Earliest and latest start of their spans, in Unix ns.
+    /// Times of the blocks to rewrite, in Unix ns. These lose their expired spans, too.
     pub range_ns: (i64, i64),
 }
 

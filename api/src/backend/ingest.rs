@@ -1,8 +1,10 @@
 //! Writes: where facts go, under which limits, and what became of them.
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use trine_query::drop_rules::{Dropped, TenantDrops};
 use trine_store::model::{Signal, Slot, Spreads, TenantDemotions};
 use trine_store::shard::PartOutcome;
 
@@ -24,6 +26,14 @@ pub trait Ingest: Send + Sync + 'static {
 
     /// Returns the labels that samples of the tenant's metrics lose, as far as this node knows; `None` if there are none.
     fn demotions(&self, tenant: &str) -> Option<TenantDemotions>;
+
+    /// Returns the tenant's drop rules, also the removed ones, as far as this node knows them; `None` if there are none.
+    fn drops(&self, _tenant: &str) -> Option<Arc<TenantDrops>> {
+        None
+    }
+
+    /// Counts facts that rules have dropped.
+    fn count_dropped(&self, _tenant: &str, _signal: Signal, _dropped: &Dropped) {}
 
     /// Returns the time in ms for which a tenant's facts of a signal are kept, 0 for ever. `None` while this node's own
     /// configuration counts.

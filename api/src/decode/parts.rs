@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
+use trine_query::drop_rules::{Dropped, Dropper, SparedBy, TenantDrops};
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::model::{Demoted, Scope, SeriesDemotions, Signal, Slot, TenantDemotions};
 use trine_store::part::{
@@ -78,6 +79,9 @@ pub(crate) struct MetricsSplit<'a> {
     tenant: &'a str,
     shard_of: ShardOf<'a>,
     demotions: Option<&'a TenantDemotions>,
+    dropper: Option<Dropper<'a>>,
+    /// Buffer for the floats of a series that drop rules leave.
+    kept_floats: Vec<(i64, u64)>,
     /// Parts of series as they came.
     whole: OpenParts,
     /// Parts of series that have lost labels.
@@ -124,12 +128,34 @@ impl<'a> MetricsSplit<'a> {
     pub(crate) fn new(tenant: &'a str, shard_of: ShardOf<'a>, held: &'a mut Held) -> Self {
         let (whole, demoted) = (OpenParts::default(), OpenParts::default());
         let done = Done::new(held);
-        Self { tenant, shard_of, demotions: None, whole, demoted, done, samples: 0, expected: 0, reserve: 0 }
+        Self {
+            tenant,
+            shard_of,
+            demotions: None,
+            dropper: None,
+            kept_floats: Vec::new(),
+            whole,
+            demoted,
+            done,
+            samples: 0,
+            expected: 0,
+            reserve: 0,
+        }
     }
 
     /// Samples lose these labels.
     pub(crate) fn demoting(self, demotions: Option<&'a TenantDemotions>) -> Self {
         Self { demotions, ..self }
+    }
+
+    /// Facts that these rules match are left out.
+    pub(crate) fn dropping(self, drops: Option<&'a TenantDrops>) -> Self {
+        Self { dropper: drops.and_then(|drops| drops.dropper(Signal::Metrics)), ..self }
+    }
+
+    /// Ends the dropping, and returns its counts.
+    pub(crate) fn dropped(&mut self) -> Dropped {
+        self.dropper.take().map(Dropper::finish).unwrap_or_default()
     }
 
     /// The whole request spells out `bytes`, which go to about [`SHARDS_USUAL`] parts.
@@ -147,12 +173,39 @@ impl<'a> MetricsSplit<'a> {
 
     /// Adds samples of the series with canonical labels `key`.
     pub(crate) fn add(&mut self, key: &[u8], floats: &[(i64, u64)], blobs: &[Blob<'_>]) {
-        self.add_hashed(self.hash(key), key, floats, blobs);
+        self.add_hashed(self.hash(key), key, &SparedBy::default(), floats, blobs);
     }
 
     /// Adds samples of the series with canonical labels `key`, whose `key_hash` is `hash`.
-    pub(crate) fn add_hashed(&mut self, hash: u64, key: &[u8], floats: &[(i64, u64)], blobs: &[Blob<'_>]) {
+    pub(crate) fn add_hashed(
+        &mut self,
+        hash: u64,
+        key: &[u8],
+        spared_by: &SparedBy,
+        floats: &[(i64, u64)],
+        blobs: &[Blob<'_>],
+    ) {
         self.samples += (floats.len() + blobs.iter().filter(|blob| blob.is_histogram()).count()) as u64;
+        if self.dropper.as_mut().is_some_and(|dropper| dropper.select_cached(key, spared_by)) {
+            return self.add_selected(hash, key, floats, blobs);
+        }
+        self.add_kept(hash, key, floats, blobs);
+    }
+
+    /// Adds the facts of a series that lie outside the times of its drop rules.
+    #[inline(never)]
+    fn add_selected(&mut self, hash: u64, key: &[u8], floats: &[(i64, u64)], blobs: &[Blob<'_>]) {
+        let Some(dropper) = &mut self.dropper else { return };
+        let mut kept = std::mem::take(&mut self.kept_floats);
+        kept.clear();
+        kept.extend(floats.iter().filter(|sample| !dropper.drops_at(sample.0, true)));
+        let blobs: Vec<_> = blobs.iter().filter(|b| !dropper.drops_at(b.time_ms, b.is_histogram())).cloned().collect();
+        self.add_kept(hash, key, &kept, &blobs);
+        self.kept_floats = kept;
+    }
+
+    #[inline]
+    fn add_kept(&mut self, hash: u64, key: &[u8], floats: &[(i64, u64)], blobs: &[Blob<'_>]) {
         if let Some(demotions) = self.demotions
             && let Some(of_series) = demotions.of_series(key)
         {
@@ -210,7 +263,7 @@ impl<'a> MetricsSplit<'a> {
         }
     }
 
-    /// Samples and native histograms that were added so far.
+    /// Samples and native histograms that were added so far, with the dropped ones.
     pub(crate) fn samples(&self) -> u64 {
         self.samples
     }

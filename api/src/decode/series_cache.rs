@@ -6,11 +6,11 @@
 //! leave by themselves. With more series than fit, a full generation stays for a minute, or each scrape would replace all of them.
 //! A decoder takes the read lock for many series at a time, and writes what it has learned behind its
 //! request: agents that send what they always send never write.
-use std::ops::Range;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashTable;
+use trine_query::drop_rules::SparedBy;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
 /// Memory of an entry beside its key: the entry, its part of the table, and spare capacity.
@@ -34,8 +34,9 @@ pub(crate) struct LabelDigest(u64, u64);
 struct Known {
     digest: LabelDigest,
     hash: u64,
-    /// Place in the generation's keys.
-    key: Range<u32>,
+    /// End of its key in the generation's keys, where that of the next series begins.
+    key_end: u32,
+    spared_by: SparedBy,
 }
 
 /// Series in the order in which they came. Each scrape repeats that order, so lookups read the memory from front to back.
@@ -53,10 +54,11 @@ impl Generation {
         self.positions.find(digest.0, |at| self.series[*at as usize].digest == digest).map(|at| *at as usize)
     }
 
-    /// Hash and key of the series at a position.
-    fn get(&self, position: usize) -> (u64, &[u8]) {
-        let Known { hash, key, .. } = &self.series[position];
-        (*hash, &self.keys[key.start as usize..key.end as usize])
+    /// Hash, key and verdict of the series at a position.
+    fn get(&self, position: usize) -> (u64, &[u8], &SparedBy) {
+        let Known { hash, key_end, spared_by, .. } = &self.series[position];
+        let start = position.checked_sub(1).map_or(0, |before| self.series[before].key_end);
+        (*hash, &self.keys[start as usize..*key_end as usize], spared_by)
     }
 
     /// Adds a series, unless it is there already or the generation would exceed `bytes_max`.
@@ -68,7 +70,7 @@ impl Generation {
         *bytes += key.len() + ENTRY_BYTES;
         positions.insert_unique(digest.0, series.len() as u32, |at| series[*at as usize].digest.0);
         reserve_little(series, 1);
-        series.push(Known { digest, hash, key: keys.len() as u32..(keys.len() + key.len()) as u32 });
+        series.push(Known { digest, hash, key_end: (keys.len() + key.len()) as u32, spared_by: SparedBy::default() });
         reserve_little(keys, key.len());
         keys.extend_from_slice(key);
     }
@@ -165,8 +167,8 @@ impl Lookup<'_> {
         LabelDigest(digest as u64, (digest >> 64) as u64)
     }
 
-    /// Hash and canonical labels, if they are known.
-    pub(crate) fn find(&mut self, digest: LabelDigest) -> Option<(u64, &[u8])> {
+    /// Hash, canonical labels and the verdict of drop rules, if the series is known.
+    pub(crate) fn find(&mut self, digest: LabelDigest) -> Option<(u64, &[u8], &SparedBy)> {
         let Self { cache, series, finds_left, learned, next, .. } = self;
         if *finds_left == 0 {
             // Given back first: a lock that is taken twice by one may wait for a writer that waits for the first.
@@ -180,9 +182,9 @@ impl Lookup<'_> {
             *next = position + 1;
             return Some(series.young.get(position));
         }
-        let (hash, key) = series.old.get(series.old.position(digest)?);
+        let (hash, key, spared_by) = series.old.get(series.old.position(digest)?);
         learned.add(digest, hash, key, cache.bytes_max.min(LEARNED_BYTES_MAX));
-        Some((hash, key))
+        Some((hash, key, spared_by))
     }
 
     /// Notes what was found for a digest, as long as there is room for it.
@@ -199,7 +201,7 @@ impl Lookup<'_> {
         }
         let mut series = cache.series.write().unwrap_or_else(PoisonError::into_inner);
         for (position, known) in learned.series.iter().enumerate() {
-            let (hash, key) = learned.get(position);
+            let (hash, key, _) = learned.get(position);
             if series.young.position(known.digest).is_none()
                 && series.make_room(key.len() + ENTRY_BYTES, cache.bytes_max, cache.age_min)
             {
@@ -226,7 +228,7 @@ mod tests {
 
     fn find(cache: &SeriesCache, tenant: &str, labels: &[u8]) -> Option<(u64, Vec<u8>)> {
         let mut lookup = cache.open(tenant);
-        let found = lookup.find(lookup.digest(labels)).map(|(hash, key)| (hash, key.to_vec()));
+        let found = lookup.find(lookup.digest(labels)).map(|(hash, key, _)| (hash, key.to_vec()));
         lookup.close();
         found
     }
@@ -298,7 +300,8 @@ mod tests {
             (0..6).for_each(|i| keep(&cache, "t", &[i], u64::from(i), &key(i)));
             let mut lookup = cache.open("t");
             for i in order {
-                assert_eq!(lookup.find(lookup.digest(&[i])), (i < 6).then_some((u64::from(i), &key(i)[..])));
+                let found = lookup.find(lookup.digest(&[i])).map(|(hash, key, _)| (hash, key));
+                assert_eq!(found, (i < 6).then_some((u64::from(i), &key(i)[..])));
             }
         }
     }

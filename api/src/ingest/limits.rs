@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use trine_query::drop_rules::Dropped;
 use trine_query::promql::{self, LabelCensus};
 use trine_store::index::Matcher;
 use trine_store::model::{Labels, Signal};
@@ -31,6 +32,14 @@ impl Api {
     /// Limits of a tenant, or the strictest ones of several as `a|b`.
     pub(crate) fn limits_of(&self, tenants: &str) -> TenantLimits {
         tenants.split('|').map(|tenant| self.ingest().limits(tenant)).reduce(TenantLimits::and).unwrap_or_default()
+    }
+
+    /// Tells the ledger of dropped facts. Returns the part of a request's `amount` that is left for the rate limit.
+    pub(crate) fn count_dropped(&self, tenant: &str, signal: Signal, dropped: &Dropped, amount: u64) -> u64 {
+        if !dropped.by_rule.is_empty() {
+            self.ingest().count_dropped(tenant, signal, dropped);
+        }
+        amount.saturating_sub(dropped.amount)
     }
 
     /// Switches, lists and rules for the logs of one tenant.

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use trine_query::drop_rules::{Dropped, Dropper, IncomingLine, StreamRules, TenantDrops};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, LabelsBuilder, Scope, Signal, Spreads};
 use trine_store::part::Stamps;
@@ -50,6 +51,7 @@ pub(crate) struct EntryLimits {
     metadata_entries: usize,
     metadata_bytes: usize,
     pub(crate) policy: Arc<LogPolicy>,
+    drops: Option<Arc<TenantDrops>>,
 }
 
 impl EntryLimits {
@@ -64,7 +66,13 @@ impl EntryLimits {
             0 => limits.newest_ns,
             ms => limits.now_ns.saturating_add_unsigned(ms.saturating_mul(1_000_000)),
         };
-        Self { oldest_ns: oldest_ms.saturating_mul(1_000_000), newest_ns, policy: api.log_policy(tenant), ..limits }
+        Self {
+            oldest_ns: oldest_ms.saturating_mul(1_000_000),
+            newest_ns,
+            policy: api.log_policy(tenant),
+            drops: api.ingest().drops(tenant),
+            ..limits
+        }
     }
 
     /// Those of most tenants. `spreads` says which slots entries go to.
@@ -82,6 +90,7 @@ impl EntryLimits {
             metadata_entries: config.structured_metadata_entries_max,
             metadata_bytes: config.structured_metadata_bytes_max,
             policy: LogPolicy::usual(),
+            drops: None,
         }
     }
 
@@ -121,6 +130,7 @@ pub(crate) struct Entries {
     /// Streams that the request named, good or bad.
     pub(crate) streams: u64,
     pub(crate) entries: u64,
+    pub(crate) dropped: Dropped,
     /// In Loki's words.
     pub(crate) refused: Refusals,
     /// The newest entry whose slot is not settled as far as this node knows: there are no parts then, and the request is to be
@@ -145,6 +155,7 @@ pub(crate) struct Collector<'a> {
     limits: &'a EntryLimits,
     level_fields: level::FieldNames<'a>,
     split: RowsSplit<'a>,
+    dropper: Option<Dropper<'a>>,
     builder: LabelsBuilder,
     out: Entries,
     /// Positions of the pairs that are kept of an entry's metadata.
@@ -159,6 +170,7 @@ pub(crate) struct Stream {
     labels: Labels,
     /// From the stream's own labels.
     level: Option<String>,
+    drop_rules: Option<StreamRules>,
 }
 
 impl<'a> Collector<'a> {
@@ -168,6 +180,7 @@ impl<'a> Collector<'a> {
             limits,
             level_fields: level::FieldNames::new(&limits.policy.level_fields),
             split: RowsSplit::new(Signal::Logs, tenant, shard_of, limits.now_ns, held),
+            dropper: limits.drops.as_deref().and_then(|drops| drops.dropper(Signal::Logs)),
             builder: LabelsBuilder::default(),
             out: Entries::default(),
             kept: Vec::new(),
@@ -243,7 +256,8 @@ impl<'a> Collector<'a> {
         let level =
             level::of_pairs(&self.limits.policy.level_fields, pairs.iter().map(|(n, v)| (n.as_str(), v.as_str())))
                 .map(str::to_owned);
-        Some(Stream { number, hash, labels, level })
+        let drop_rules = self.dropper.as_mut().and_then(|dropper| dropper.stream(&labels));
+        Some(Stream { number, hash, labels, level, drop_rules })
     }
 
     fn bad_labels(&self, labels: &Labels, given: usize) -> Option<String> {
@@ -314,6 +328,15 @@ impl<'a> Collector<'a> {
             explicit.or_else(|| policy.adds_levels().then(|| detect(self.level_fields, stream, line, metadata)));
         let key = StreamKey { number: stream.number, key: stream.labels.as_bytes(), hash: stream.hash };
         let pairs = self.kept.iter().map(|at| pair(*at)).chain(level.map(|level| (level::DETECTED_LEVEL, level)));
+        if let (Some(rules), Some(dropper)) = (&stream.drop_rules, &mut self.dropper) {
+            // A retry gives a line without a time another one, but the same place in its request.
+            let (time_ns, mark) =
+                if time_ns == 0 { (self.limits.now_ns, self.out.entries) } else { (time_ns, time_ns as u64) };
+            let line = IncomingLine { stream: &stream.labels, text: line, time_ns, seed: stream.hash ^ mark };
+            if dropper.drops_line(rules, line, pairs.clone()) {
+                return;
+            }
+        }
         let attrs = pairs.map(|(name, value)| (Scope::Record, name, value));
         self.split.row(slot, key, time_ns, line.as_bytes(), attrs);
     }
@@ -379,6 +402,7 @@ impl<'a> Collector<'a> {
     }
 
     pub(crate) fn finish(mut self) -> Result<Entries, ApiError> {
+        self.out.dropped = self.dropper.map(Dropper::finish).unwrap_or_default();
         self.out.parts = self.split.finish()?;
         if self.out.unsettled_ns.is_some() {
             self.out.parts.clear();
@@ -391,8 +415,10 @@ impl<'a> Collector<'a> {
 pub(crate) async fn write(api: &Api, tenant: &str, piece: Piece, entries: Entries) -> Result<Stored, ApiError> {
     api.registry().count_tenant(tenant, entries.received);
     entries.refused.count(api, tenant, Signal::Logs);
-    let Entries { parts, mut refused, entries, received, .. } = entries;
-    limits::admit(api, tenant, (Signal::Logs, piece), (received.lines, received.line_bytes)).await?;
+    let Entries { parts, mut refused, entries, received, dropped, .. } = entries;
+    let bytes = api.count_dropped(tenant, Signal::Logs, &dropped, received.line_bytes);
+    let lines = received.lines.saturating_sub(dropped.by_rule.iter().map(|(_, facts)| facts).sum());
+    limits::admit(api, tenant, (Signal::Logs, piece), (lines, bytes)).await?;
     let outcomes = api.write(parts.clone()).await?;
     refused.append(limits::left_out(api, tenant, Signal::Logs, &parts, &outcomes).await);
     Ok(Stored { kept: entries.saturating_sub(refused.facts), refused })

@@ -1,6 +1,7 @@
 //! Limits on the samples of a write, whichever protocol they come by.
 use std::sync::Arc;
 
+use trine_query::drop_rules::TenantDrops;
 use trine_store::model::{Signal, TenantDemotions};
 
 use crate::config::ApiConfig;
@@ -22,6 +23,7 @@ pub(crate) struct WriteLimits {
     pub(crate) replica_label: Option<Arc<str>>,
     /// Labels that samples of some metrics lose.
     pub(crate) demotions: Option<TenantDemotions>,
+    pub(crate) drops: Option<Arc<TenantDrops>>,
 }
 
 impl WriteLimits {
@@ -30,7 +32,12 @@ impl WriteLimits {
         let (config, now_ms) = (api.config(), api.now_ms());
         let expired = expired_before_ms(api.retention_ms(tenant, Signal::Metrics), now_ms);
         let oldest_ms = expired.max(api.ingest().kept_from_ms(tenant, Signal::Metrics));
-        Self { oldest_ms, demotions: api.ingest().demotions(tenant), ..Self::of(config, now_ms) }
+        Self {
+            oldest_ms,
+            demotions: api.ingest().demotions(tenant),
+            drops: api.ingest().drops(tenant),
+            ..Self::of(config, now_ms)
+        }
     }
 
     /// Limits of most tenants at a time.
@@ -43,6 +50,7 @@ impl WriteLimits {
             start_timestamps: config.start_timestamps,
             replica_label: None,
             demotions: None,
+            drops: None,
         }
     }
 

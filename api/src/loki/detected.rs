@@ -59,7 +59,7 @@ async fn detect(call: &Call) -> Result<(Fields, usize, Completeness, Charge), Ap
     }
     query_limits::check_query(call, &query.query, &expr)?;
     let ctx = query_limits::context(call)?;
-    let answer = logql::query_range(&call.scatter(), &ctx, &query).await?;
+    let answer = logql::query_range(&call.scatter_with_kept(), &ctx, &query).await?;
     // Names and values of all fields once more, and a line as JSON.
     let held = ctx.memory.charge(FIELDS_FACTOR * answer.held.bytes()).map_err(trine_query::Error::from)?;
     let mut fields = Fields::new();

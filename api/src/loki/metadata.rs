@@ -64,8 +64,10 @@ pub(crate) async fn find_names(
 ) -> Result<Metadata<Vec<String>>, ApiError> {
     let (start_ns, end_ns) = params::range(call)?;
     Ok(match label {
-        Some(label) => logql::label_values(&call.scatter(), ctx, label, selector(call)?, start_ns, end_ns).await?,
-        None => logql::labels(&call.scatter(), ctx, selector(call)?, start_ns, end_ns).await?,
+        Some(label) => {
+            logql::label_values(&call.scatter_with_kept(), ctx, label, selector(call)?, start_ns, end_ns).await?
+        }
+        None => logql::labels(&call.scatter_with_kept(), ctx, selector(call)?, start_ns, end_ns).await?,
     })
 }
 
@@ -115,7 +117,7 @@ pub(super) async fn series(call: Call) -> Outcome {
         }
     }
     let ctx = query_limits::context(&call)?;
-    let answer = logql::series(&call.scatter(), &ctx, &sets, start_ns, end_ns).await?;
+    let answer = logql::series(&call.scatter_with_kept(), &ctx, &sets, start_ns, end_ns).await?;
     let mut writer = render::open(&ctx);
     writer.list(&answer.value, |out, labels| push_json_map(out, labels.iter()))?;
     render::close(writer, &answer.completeness)
@@ -184,7 +186,8 @@ async fn volumes(call: Call, over_time: bool) -> Outcome {
         step_ms: if over_time { Some(params::step_ms(&call, start_ns, end_ns)?) } else { None },
     };
     let ctx = query_limits::context(&call)?;
-    let answer = logql::index_volume(&call.scatter(), &ctx, &query).await?;
+    let mut answer = logql::index_volume(&call.scatter(), &ctx, &query).await?;
+    answer.completeness.notes.extend(call.dropped_lines(text, (start_ns, end_ns)));
     // As the contract has it: a matrix whose every series has one point is a vector.
     let matrix = over_time && answer.value.iter().any(|v| v.points.len() != 1);
     let mut writer = render::open(&ctx);
@@ -195,7 +198,7 @@ async fn volumes(call: Call, over_time: bool) -> Outcome {
 /// `/loki/api/v1/detected_labels`: not wrapped; labels that only number things are hidden.
 pub(super) async fn detected_labels(call: Call) -> Outcome {
     let (start_ns, end_ns) = params::range(&call)?;
-    let (scatter, ctx, selector) = (call.scatter(), query_limits::context(&call)?, selector(&call)?);
+    let (scatter, ctx, selector) = (call.scatter_with_kept(), query_limits::context(&call)?, selector(&call)?);
     let scatter = logql::scatter_of_selector(&scatter, &ctx, selector.unwrap_or_default(), (start_ns, end_ns)).await?;
     let names = logql::labels(&scatter, &ctx, selector, start_ns, end_ns).await?;
     let mut detected: Vec<(String, usize)> = Vec::new();

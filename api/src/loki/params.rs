@@ -4,7 +4,7 @@ use trine_query::logql::{Direction, SeriesLimit};
 use crate::decode::time::{loki_time_ns, prom_duration_ms, seconds_or_duration_ms};
 use crate::error::ApiError;
 use crate::request::call::Call;
-use crate::request::query_limits;
+use crate::request::{kept, query_limits};
 use crate::text::units::{self, Unit};
 
 const NS: i64 = 1_000_000_000;
@@ -45,6 +45,16 @@ pub(super) fn visible_range(call: &Call) -> Result<Option<(i64, i64)>, ApiError>
     let (start_ns, end_ns) = whole_range(call)?;
     let oldest_ns = query_limits::oldest_ns(call)?;
     Ok((end_ns >= oldest_ns).then_some((start_ns.max(oldest_ns), end_ns)))
+}
+
+/// The warning for a log query whose range the lookback shortens, if its tenant keeps lines.
+pub(super) fn hidden_kept(call: &Call) -> Option<String> {
+    let is_cut = !kept::companions(&call.api, &call.tenant).is_empty()
+        && whole_range(call).ok()?.0 < query_limits::oldest_ns(call).ok()?;
+    is_cut.then(|| {
+        "logs.max_query_lookback hides the start of this range, with any kept log lines; raise it to read them"
+            .to_owned()
+    })
 }
 
 /// `start`, `end` or `since`, in ns.

@@ -1,4 +1,5 @@
 //! `GET /loki/api/v1/patterns`: the lines of some streams by pattern, level and step.
+use trine_query::fragment::Language;
 use trine_query::logql;
 use trine_query::scatter::QueryContext;
 
@@ -19,8 +20,11 @@ pub(crate) async fn find(call: &Call, ctx: &QueryContext) -> Result<logql::Patte
     params::check_range(call, start_ns, end_ns)?;
     let selector = check_selector(required_query(call)?)?;
     let step_ns = (params::step_ms(call, start_ns, end_ns)? / 1000).max(STEP_S_MIN).saturating_mul(NS);
+    call.note(Language::LogQl, selector);
     query_limits::check_bytes(call.into(), ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
-    Ok(logql::patterns(&call.scatter(), ctx, selector, (start_ns, end_ns, step_ns)).await?)
+    let mut found = logql::patterns(&call.scatter(), ctx, selector, (start_ns, end_ns, step_ns)).await?;
+    found.completeness.notes.extend(call.dropped_lines(selector, (start_ns, end_ns)));
+    Ok(found)
 }
 
 pub(super) async fn patterns(call: Call) -> Outcome {

@@ -4,14 +4,17 @@ use std::time::Instant;
 
 use http::StatusCode;
 use trine_query::dotted;
+use trine_query::fragment::Language;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogStats, LogValue};
 use trine_query::scatter::{Completeness, QueryContext};
+use trine_store::model::Signal;
 
 use super::{params, render};
 use crate::decode::time::rfc3339_text;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
+use crate::request::kept;
 use crate::request::query_limits;
 use crate::request::reply;
 use crate::request::writer::Writer;
@@ -45,16 +48,21 @@ pub(crate) async fn run_instant(call: &Call, ctx: &QueryContext) -> Result<LogAn
         limit: params::line_limit(call)?,
         direction: params::direction(call)?,
     };
+    let mut warning = None;
     if let Ok(expr) = logql::parse(&query.query) {
+        warning = uncounted(call, &expr, query.time_ns);
         query_limits::check_query(call, &query.query, &expr)?;
         if matches!(expr, Expr::Metric(_)) && query.time_ns < query_limits::oldest_ns(call)? {
             return Ok(empty(ctx, LogValue::Vector(Vec::new())));
         }
         query_limits::check_bytes(call.into(), ctx, &expr, (query.time_ns, query.time_ns)).await?;
     }
+    call.note(Language::LogQl, &query.query);
     let found = logql::instant_within(&call.scatter(), ctx, &query, params::series_limit(call)).await;
     let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
     answer.warnings.extend(params::wrong_units(call));
+    answer.warnings.extend(warning);
+    answer.warnings.extend(call.dropped_lines(&query.query, (query.time_ns, query.time_ns)));
     Ok(answer)
 }
 
@@ -71,7 +79,8 @@ pub(super) async fn range(call: Call) -> Outcome {
 pub(crate) async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<LogAnswer, ApiError> {
     let Some((start_ns, end_ns)) = params::visible_range(call)? else {
         let is_log = matches!(logql::parse(&query)?, Expr::Log(_));
-        return Ok(empty(ctx, if is_log { LogValue::Streams(Vec::new()) } else { LogValue::Matrix(Vec::new()) }));
+        let value = if is_log { LogValue::Streams(Vec::new()) } else { LogValue::Matrix(Vec::new()) };
+        return Ok(with_hidden_kept(call, empty(ctx, value)));
     };
     params::check_range(call, start_ns, end_ns)?;
     let mut query = LogQuery {
@@ -83,8 +92,11 @@ pub(crate) async fn run_range(call: &Call, ctx: &QueryContext, query: String) ->
         start_ns,
         end_ns,
     };
+    let (mut is_log, mut warning) = (false, None);
     // A text that does not parse is left to the engine.
     if let Ok(expr) = logql::parse(&query.query) {
+        is_log = matches!(expr, Expr::Log(_));
+        warning = uncounted(call, &expr, start_ns);
         query_limits::check_query(call, &query.query, &expr)?;
         match &expr {
             Expr::Log(_) => params::check_lines(call, query.limit)?,
@@ -92,8 +104,27 @@ pub(crate) async fn run_range(call: &Call, ctx: &QueryContext, query: String) ->
         }
         query_limits::check_bytes(call.into(), ctx, &expr, (query.start_ns, query.end_ns)).await?;
     }
-    let found = logql::query_range_within(&call.scatter(), ctx, &query, params::series_limit(call)).await;
-    Ok(found.map_err(|error| dotted::of_query(error, &query.query))?)
+    let scatter = if is_log { call.scatter_with_kept() } else { call.scatter() };
+    call.note(Language::LogQl, &query.query);
+    let found = logql::query_range_within(&scatter, ctx, &query, params::series_limit(call)).await;
+    let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
+    answer.warnings.extend(warning);
+    answer.warnings.extend(call.dropped_lines(&query.query, (query.start_ns, query.end_ns)));
+    Ok(with_hidden_kept(call, answer))
+}
+
+/// The warning for a metric query that reaches back to kept lines.
+fn uncounted(call: &Call, expr: &Expr, start_ns: i64) -> Option<String> {
+    let Expr::Metric(_) = expr else { return None };
+    let back_ns = expr.logs().iter().map(|log| log.1).max()?;
+    kept::uncounted(&call.api, &call.tenant, Signal::Logs, start_ns.saturating_sub(back_ns))
+}
+
+fn with_hidden_kept(call: &Call, mut answer: LogAnswer) -> LogAnswer {
+    if matches!(answer.value, LogValue::Streams(_)) {
+        answer.warnings.extend(params::hidden_kept(call));
+    }
+    answer
 }
 
 /// The answer to a query for times that the request may not see.

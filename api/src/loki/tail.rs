@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use trine_query::fragment::Language;
 use trine_query::logql::{Arrival, Tail};
 
 use self::backlog::Backlog;
@@ -63,6 +64,7 @@ async fn accept(mut call: Call, form: frame::Form) -> Outcome {
     let ctx = query_limits::context(&call)?;
     let handshake = Handshake::of(&call.headers, &mut call.extensions)?;
     let place = call.api.tails().take(&call.tenant)?;
+    call.note(Language::LogQl, &query);
     let (tail, history) = Tail::begin(&call.scatter(), &ctx, &query, (start_ns, limit)).await?;
     let mut backlog = Backlog::new(delay_ns);
     backlog.add(history, now_ns);

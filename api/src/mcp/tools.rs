@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::answer::Answer;
 use super::arguments::Kind::{Count, Labels, Switch, Text, Word};
 use super::arguments::{Arguments, Parameter};
-use super::{alerts, docs, explain, logs, metrics, names, search, trace};
+use super::{alerts, docs, explain, logs, metrics, names, search, trace, usage};
 use crate::error::{ApiError, Family};
 use crate::request::call::Call;
 use crate::request::tenant::tenant_of;
@@ -65,7 +65,7 @@ const SPAN_METRICS: Parameter =
     Parameter("query", Text, "Such as { status = error } | rate() by (resource.service.name)");
 
 /// The first seven have the names and parameters of Tempo's tools.
-pub(super) static TOOLS: [Tool; 13] = [
+pub(super) static TOOLS: [Tool; 14] = [
     Tool {
         name: "traceql-search",
         description: "Finds traces with TraceQL, and shows some matching spans of each.",
@@ -233,5 +233,17 @@ pub(super) static TOOLS: [Tool; 13] = [
         required: &[],
         language: None,
         run: |arguments| Box::pin(alerts::active(arguments)),
+    },
+    Tool {
+        name: "usage",
+        description: "Lists the largest metrics, log streams and operations by estimated bytes, with their readers. Each row has a command that would save bytes, for a person to review. Unread means unread in the observed time.",
+        parameters: &[
+            Parameter("signal", Word(&["metrics", "logs", "traces"]), "Default: all."),
+            Parameter("unread", Switch, "true keeps only rows without a reader."),
+            Parameter("limit", Count, "Max rows. Default: 20."),
+        ],
+        required: &[],
+        language: None,
+        run: |arguments| Box::pin(usage::usage(arguments)),
     },
 ];

@@ -23,7 +23,7 @@ const ADVICE: &str = "failed and slow paths are kept; find others with traceql-s
 pub(super) async fn get(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
     let id = trace_id_of(arguments.text("trace_id").trim())?;
     let ctx = arguments.call.context(None);
-    let found = traceql::trace_by_id(&arguments.call.scatter(), &ctx, id).await?;
+    let found = traceql::trace_by_id(&arguments.call.scatter_with_kept(), &ctx, id).await?;
     let warnings = found.completeness.warnings();
     if found.spans.is_empty() {
         return Err(match warnings.into_iter().next() {

@@ -9,6 +9,7 @@ use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::{
     AggregationTemporality, Exemplar, HistogramDataPoint, Metric, NumberDataPoint, SummaryDataPoint, number_data_point,
 };
+use trine_query::drop_rules::Dropped;
 use trine_store::model::{LabelsBuilder, STALE_NAN_BITS};
 
 use self::labels::{Pairs, ResourceLabels, point_labels, scope_labels, set};
@@ -40,7 +41,8 @@ const UNSUPPORTED: &str = "unsupported";
 #[derive(Debug, Default)]
 pub(crate) struct Points {
     pub(crate) parts: Vec<ShardPart>,
-    /// Samples and histograms in `parts`.
+    pub(crate) dropped: Dropped,
+    /// Samples and histograms that are in `parts` or dropped.
     pub(crate) kept: u64,
     /// Samples that are too new, too old or of a series that is too large.
     pub(crate) refused: Refusals,
@@ -96,7 +98,9 @@ pub(crate) fn decode(
     let mut w = Writer {
         tenant,
         rules,
-        split: MetricsSplit::new(tenant, shard_of, held).demoting(limits.demotions.as_ref()),
+        split: MetricsSplit::new(tenant, shard_of, held)
+            .demoting(limits.demotions.as_ref())
+            .dropping(limits.drops.as_deref()),
         limits,
         builder: LabelsBuilder::default(),
         key: Vec::new(),
@@ -119,6 +123,7 @@ pub(crate) fn decode(
         w.target_info();
     }
     w.out.kept = w.split.samples();
+    w.out.dropped = w.split.dropped();
     w.out.parts = w.split.finish()?;
     Ok(w.out)
 }

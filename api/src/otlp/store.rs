@@ -183,7 +183,8 @@ pub(super) async fn metrics(
     for refused in [&points.refused, &points.unsupported] {
         refused.count(api, &owner, Signal::Metrics);
     }
-    let mut limited = limits::admit_samples(api, &owner, piece, &mut points.parts, points.kept).await?;
+    let charged = api.count_dropped(&owner, Signal::Metrics, &points.dropped, points.kept);
+    let mut limited = limits::admit_samples(api, &owner, piece, &mut points.parts, charged).await?;
     let outcomes = api.write(points.parts.clone()).await?;
     drop(held);
     limited.append(limits::left_out(api, &owner, Signal::Metrics, &points.parts, &outcomes).await);

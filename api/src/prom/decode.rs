@@ -3,6 +3,7 @@
 //! Nothing is allocated for a sample or a series once the scratch space has grown to the largest series.
 use std::borrow::Cow;
 
+use trine_query::drop_rules::{Dropped, SparedBy};
 use trine_store::model::LabelsBuilder;
 use trine_store::part::SampleKind;
 
@@ -26,7 +27,8 @@ const METADATA_BYTES_MAX: usize = 8 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Decoded {
     pub(crate) parts: Vec<ShardPart>,
-    /// Samples and histograms in `parts`.
+    pub(crate) dropped: Dropped,
+    /// Samples and histograms that are in `parts` or dropped.
     pub(crate) kept: u64,
     /// All samples and histograms of the request.
     pub(crate) samples: u64,
@@ -67,7 +69,8 @@ pub(crate) fn decode(context: Context<'_>, message: &[u8], held: &mut Held) -> R
     let Context { tenant, limits, shard_of, cache } = context;
     // Without their replica label series are others than their bytes say.
     let mut lookup = (limits.replica_label.is_none() && !cache.is_overrun()).then(|| cache.open(tenant));
-    let mut split = MetricsSplit::new(tenant, shard_of, held).demoting(limits.demotions.as_ref());
+    let mut split =
+        MetricsSplit::new(tenant, shard_of, held).demoting(limits.demotions.as_ref()).dropping(limits.drops.as_deref());
     split.expect(message.len());
     let mut decoded = Decoded::default();
     let mut scratch = Scratch::default();
@@ -85,6 +88,7 @@ pub(crate) fn decode(context: Context<'_>, message: &[u8], held: &mut Held) -> R
         lookup.close();
     }
     decoded.kept = split.samples();
+    decoded.dropped = split.dropped();
     decoded.parts = split.finish()?;
     Ok(decoded)
 }
@@ -118,9 +122,9 @@ fn decode_series<'a>(
     }
     let mut lookup = lookup.filter(|_| !scattered).map(|lookup| (lookup.digest(labels), lookup));
     if let Some((digest, lookup)) = &mut lookup
-        && let Some((hash, key)) = lookup.find(*digest)
+        && let Some((hash, key, spared_by)) = lookup.find(*digest)
     {
-        split.add_hashed(hash, key, &scratch.floats, &scratch.blobs);
+        split.add_hashed(hash, key, spared_by, &scratch.floats, &scratch.blobs);
         return Ok(());
     }
     let is_usual = !scattered && usual_key(labels, limits, &mut scratch.key);
@@ -138,7 +142,7 @@ fn decode_series<'a>(
         if let Some((digest, lookup)) = lookup {
             lookup.learn(digest, hash, &scratch.key);
         }
-        split.add_hashed(hash, &scratch.key, &scratch.floats, &scratch.blobs);
+        split.add_hashed(hash, &scratch.key, &SparedBy::default(), &scratch.floats, &scratch.blobs);
     }
     Ok(())
 }

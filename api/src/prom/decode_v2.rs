@@ -1,6 +1,7 @@
 //! Decoder of remote write 2.0: symbols first, then series that refer to them.
 use std::borrow::Cow;
 
+use trine_query::drop_rules::Dropped;
 use trine_store::codec::{put_bytes, put_ivarint, put_uvarint};
 use trine_store::model::LabelsBuilder;
 use trine_store::part::SampleKind;
@@ -24,6 +25,8 @@ const METADATA_BYTES_MAX: usize = 8 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct DecodedV2 {
     pub(super) parts: Vec<ShardPart>,
+    /// The counts below include these facts, because clients take lower ones for a loss.
+    pub(super) dropped: Dropped,
     pub(super) samples: u64,
     pub(super) histograms: u64,
     pub(super) exemplars: u64,
@@ -46,7 +49,8 @@ pub(crate) fn decode(
             symbols.push(std::str::from_utf8(b).ok());
         }
     }
-    let mut split = MetricsSplit::new(tenant, shard_of, held).demoting(limits.demotions.as_ref());
+    let mut split =
+        MetricsSplit::new(tenant, shard_of, held).demoting(limits.demotions.as_ref()).dropping(limits.drops.as_deref());
     let (mut decoded, mut scratch) = (DecodedV2::default(), Scratch::default());
     let mut walk = fields(message, "Request");
     while let Some((number, field)) = walk.next_field()? {
@@ -54,6 +58,7 @@ pub(crate) fn decode(
             decode_series(series, &symbols, limits, &mut scratch, &mut decoded, &mut split)?;
         }
     }
+    decoded.dropped = split.dropped();
     decoded.parts = split.finish()?;
     Ok(decoded)
 }

@@ -1,4 +1,5 @@
 //! `query_exemplars`: the exemplars of every series that a selector of the expression matches.
+use trine_query::fragment::Language;
 use trine_query::promql;
 use trine_query::promql::SeriesRecords;
 use trine_store::part::SampleKind;
@@ -28,9 +29,14 @@ pub(super) async fn exemplars(call: Call) -> Outcome {
     if sets.is_empty() {
         return Ok(reply::empty(http::StatusCode::NO_CONTENT));
     }
+    call.note(Language::PromQl, p.get("query").unwrap_or_default());
     let ctx = call.context(None);
     let kinds = &[SampleKind::Exemplar];
-    let found = promql::records(&call.scatter(), &ctx, &sets, (start_ms, end_ms), kinds, EXEMPLARS_MAX).await?;
+    let mut found = promql::records(&call.scatter(), &ctx, &sets, (start_ms, end_ms), kinds, EXEMPLARS_MAX).await?;
+    found
+        .completeness
+        .notes
+        .extend(call.dropped(Language::PromQl, p.get("query").unwrap_or_default(), || (start_ms, end_ms)));
     let mut writer = open(&ctx.memory);
     writer.list(&found.series, push_series)?;
     // Without warnings about the unit of times: Grafana's probe sends milliseconds.

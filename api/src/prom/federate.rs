@@ -6,6 +6,7 @@ mod names;
 mod prototext;
 mod text;
 
+use trine_query::fragment::Language;
 use trine_query::promql::{self, SeriesRecords};
 use trine_store::index::Matcher;
 use trine_store::model::{Labels, STALE_NAN_BITS};
@@ -56,6 +57,7 @@ struct Sample {
 /// `GET /federate`.
 pub(super) async fn federate(call: Call) -> Outcome {
     let selectors = call.params.distinct("match[]", SELECTORS_MAX)?;
+    selectors.iter().for_each(|selector| call.note(Language::PromQl, selector));
     let sets: Vec<Vec<Matcher>> = selectors.into_iter().map(promql::parse_selector).collect::<Result<_, _>>()?;
     let format = negotiate(call.header("accept"));
     let ctx = call.context(None);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use trine_query::dotted;
+use trine_query::fragment::Language;
 use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Stats, StepCounts};
 use trine_query::scatter::QueryContext;
 
@@ -97,9 +98,11 @@ pub(crate) async fn run_instant<T>(call: &Call, respond: Respond<T>) -> Result<T
     let query = InstantQuery { query: query_param(p), time_ms, lookback_ms: lookback_param(call)?, limit };
     let ctx = call.context(timeout_ms);
     let config = call.api.config_of(&call.tenant);
+    call.note(Language::PromQl, &query.query);
     let mut watched = Watched::instant(&ctx.tenant, &query, started, config.slow_query_ms);
     let found = promql::instant_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
-    let answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
+    let mut answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
+    answer.warnings.extend(call.dropped_series(&query.query, (time_ms, time_ms), query.lookback_ms));
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     respond(call, &ctx, answer, (started, Grid { start_ms: query.time_ms, step_ms: 0 }))
@@ -117,9 +120,11 @@ pub(crate) async fn run_range<T>(call: &Call, respond: Respond<T>) -> Result<T, 
     limits::check_metrics_range(&call.api, &call.tenant, query.end_ms.saturating_sub(query.start_ms))?;
     let ctx = call.context(timeout_ms);
     let config = call.api.config_of(&call.tenant);
+    call.note(Language::PromQl, &query.query);
     let mut watched = Watched::range(&ctx.tenant, &query, started, config.slow_query_ms);
     let found = promql::range_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
-    let answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
+    let mut answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
+    answer.warnings.extend(call.dropped_series(&query.query, (query.start_ms, query.end_ms), query.lookback_ms));
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     respond(call, &ctx, answer, (started, Grid { start_ms: query.start_ms, step_ms: query.step_ms }))

@@ -7,8 +7,10 @@ mod stream;
 use std::sync::LazyLock;
 
 use tokio::sync::Semaphore;
+use trine_query::fragment::Language;
 use trine_query::promql::{self, Found};
 use trine_query::scatter::QueryContext;
+use trine_store::go_string::quote;
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::part::SampleKind;
 
@@ -63,6 +65,11 @@ fn stored_matchers(query: &ReadQuery, external: &[(String, String)]) -> Vec<Matc
     query.matchers.iter().map(stored).collect()
 }
 
+fn selector_text(matchers: &[Matcher]) -> String {
+    let texts: Vec<_> = matchers.iter().map(|m| quote(&m.name) + m.op.as_str() + &quote(&m.value)).collect();
+    format!("{{{}}}", texts.join(","))
+}
+
 async fn find(
     call: &Call,
     ctx: &QueryContext,
@@ -77,6 +84,7 @@ async fn find(
         let answer = promql::series(&call.scatter(), ctx, &sets, from_ms, to_ms, 0).await?;
         return Ok(Found::without_samples(answer));
     }
+    call.note(Language::PromQl, &selector_text(&sets[0]));
     let found = promql::records(&call.scatter(), ctx, &sets, range, kinds, SAMPLES_MAX).await;
     found.map_err(|error| match error {
         trine_query::Error::Limit { .. } => ApiError::BadRequest(format!("exceeded sample limit ({SAMPLES_MAX})")),

@@ -12,6 +12,7 @@ use self::page::Page;
 use super::render::{end, open};
 use crate::error::{ApiError, Family};
 use crate::request::call::{Call, Outcome, get};
+use crate::request::dropped;
 use crate::ruler::{self, shown_rules};
 use crate::state::Api;
 
@@ -36,8 +37,10 @@ async fn states(call: &Call) -> Result<RuleStates, ApiError> {
 async fn rules(call: Call) -> Outcome {
     let filter = Filter::new(&call.params)?;
     let page = Page::new(&call.params)?;
-    let states = states(&call).await?;
+    let mut states = states(&call).await?;
     let (groups, next) = page.cut(states.groups, |group| filter.apply(group))?;
+    let rules = groups.iter().flat_map(|g| g.rules.iter().map(|rule| (g.language, &*rule.name, &*rule.query)));
+    states.warnings.extend(dropped::of_rules(&call.api, &call.tenant, rules, (call.api.now_ms(), i64::MAX)));
     let mut writer = open(&call.context(None).memory);
     writer.text().push_str("{\"groups\":");
     writer.list(&groups, |out, group| render::push_group(out, group, filter.excludes_alerts))?;

@@ -1,4 +1,7 @@
 //! `labels`, `label/<name>/values`, `series`, `metadata`.
+use std::collections::BTreeSet;
+
+use trine_query::fragment::Language;
 use trine_query::promql::{self, Metadata};
 use trine_query::scatter::QueryContext;
 use trine_store::index::Matcher;
@@ -95,7 +98,9 @@ pub(super) async fn series(call: Call) -> Outcome {
     let answer = promql::series(&call.scatter(), &ctx, &sets, start_ms, end_ms, limit).await?;
     let mut writer = open(&ctx.memory);
     writer.list(&answer.value, push_labels)?;
-    let warnings = metadata_warnings(&call.params, answer.truncated, &answer.completeness);
+    let mut warnings = metadata_warnings(&call.params, answer.truncated, &answer.completeness);
+    let dropped = |text| call.dropped(Language::PromQl, text, || (start_ms, end_ms));
+    warnings.extend(BTreeSet::from_iter(call.params.distinct("match[]", SELECTORS_MAX)?.into_iter().flat_map(dropped)));
     close(writer, &warnings, &[], &answer.completeness)
 }
 

@@ -214,7 +214,8 @@ async fn store_v2(call: Call, flavor: Flavor) -> Outcome {
     };
     decoded.refused.count(&api, &owner, Signal::Metrics);
     let facts = decoded.samples + decoded.histograms;
-    let mut limited = match limits::admit_samples(&api, &owner, Piece::First, &mut decoded.parts, facts).await {
+    let charged = api.count_dropped(&owner, Signal::Metrics, &decoded.dropped, facts);
+    let mut limited = match limits::admit_samples(&api, &owner, Piece::First, &mut decoded.parts, charged).await {
         Ok(limited) => limited,
         Err(error) => return Ok(with_counts(error.respond(FAMILY), [0; 3])),
     };
@@ -275,7 +276,8 @@ async fn store_v1(call: Call, flavor: Flavor) -> Outcome {
     })
     .await?;
     count(&api, &tenant, &decoded);
-    let mut limited = limits::admit_samples(&api, &tenant, Piece::First, &mut decoded.parts, decoded.kept).await?;
+    let charged = api.count_dropped(&tenant, Signal::Metrics, &decoded.dropped, decoded.kept);
+    let mut limited = limits::admit_samples(&api, &tenant, Piece::First, &mut decoded.parts, charged).await?;
     let outcomes = api.write(decoded.parts.clone()).await?;
     drop(held);
     limited.append(limits::left_out(&api, &tenant, Signal::Metrics, &decoded.parts, &outcomes).await);

@@ -23,6 +23,7 @@ use crate::error::{ApiError, Family};
 use crate::request::completeness::is_strict;
 use crate::request::connection::Connection;
 use crate::request::inner_queries::InnerQueries;
+use crate::request::kept;
 use crate::request::params::Params;
 use crate::request::reply;
 use crate::request::tenant::tenants_of;
@@ -93,7 +94,12 @@ impl Call {
     }
 
     pub(crate) fn scatter(&self) -> Arc<dyn Scatter> {
-        scatter_with(&self.api, &self.tenant, &self.headers)
+        scatter_with(self.api.read().scatter(), &self.api, &self.tenant, &self.headers)
+    }
+
+    /// The shards with kept traces and lines, for a request that counts nothing.
+    pub(crate) fn scatter_with_kept(&self) -> Arc<dyn Scatter> {
+        scatter_with(kept::shards(&self.api, &self.tenant), &self.api, &self.tenant, &self.headers)
     }
 
     /// Context of this query; `timeout_ms` is what the client asked for.
@@ -107,13 +113,18 @@ impl Call {
 
 /// The shards as queries of a tenant see them, or of several as `a|b`.
 pub(crate) fn scatter_of(api: &Api, tenants: &str) -> Arc<dyn Scatter> {
-    scatter_with(api, tenants, &HeaderMap::new())
+    scatter_with(api.read().scatter(), api, tenants, &HeaderMap::new())
 }
 
-fn scatter_with(api: &Api, tenants: &str, headers: &HeaderMap) -> Arc<dyn Scatter> {
+/// The same with kept traces and lines.
+pub(crate) fn scatter_with_kept(api: &Api, tenants: &str) -> Arc<dyn Scatter> {
+    scatter_with(kept::shards(api, tenants), api, tenants, &HeaderMap::new())
+}
+
+fn scatter_with(behind: Arc<dyn Scatter>, api: &Api, tenants: &str, headers: &HeaderMap) -> Arc<dyn Scatter> {
     match tenants.contains('|') {
-        true => Arc::new(Tenants::new(api.read().scatter(), tenants.split('|').map(Arc::from).collect())),
-        false => Arc::new(InnerQueries::new(api, headers)),
+        true => Arc::new(Tenants::new(behind, tenants.split('|').map(Arc::from).collect())),
+        false => Arc::new(InnerQueries::new(behind, api, headers)),
     }
 }
 

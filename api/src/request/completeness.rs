@@ -34,15 +34,22 @@ pub(crate) fn complete(mut response: Response, completeness: &Completeness) -> R
     let fetched = completeness.fetched();
     let bucket =
         (fetched.requests > 0).then(|| (BUCKET, format!("requests={}, bytes={}", fetched.requests, fetched.bytes)));
-    let warning = completeness.shards.iter().find_map(ShardAnswer::account);
-    let warning = warning
-        .map(|text| (WARNING, text.chars().filter(|c| matches!(c, ' '..='~')).take(WARNING_BYTES_MAX).collect()));
-    for (name, text) in
-        [(COMPLETENESS, counts), (SHARDS, shards(completeness))].into_iter().chain(bucket).chain(warning)
-    {
+    let warning =
+        completeness.shards.iter().find_map(ShardAnswer::account).or_else(|| completeness.notes.first().cloned());
+    for (name, text) in [(COMPLETENESS, counts), (SHARDS, shards(completeness))].into_iter().chain(bucket) {
         if let Ok(value) = HeaderValue::from_str(&text) {
             response.headers_mut().insert(name, value);
         }
+    }
+    warned(response, warning)
+}
+
+/// Adds a warning as a header, as far as it fits into one.
+pub(crate) fn warned(mut response: Response, warning: Option<String>) -> Response {
+    let plain =
+        |text: String| String::from_iter(text.chars().filter(|c| matches!(c, ' '..='~')).take(WARNING_BYTES_MAX));
+    if let Some(value) = warning.and_then(|text| HeaderValue::from_str(&plain(text)).ok()) {
+        response.headers_mut().insert(WARNING, value);
     }
     response
 }
@@ -116,7 +123,7 @@ mod tests {
     #[test]
     fn a_reply_names_shards_replicas_and_positions() {
         let shards = vec![answer(0, 7, None), answer(1, 0, Some("no leader")), answer(2, 9, Some("a block"))];
-        let reply = complete(Response::default(), &Completeness { shards });
+        let reply = complete(Response::default(), &Completeness { shards, notes: Vec::new() });
         assert_eq!(reply.headers()["x-trine-completeness"], "1/3");
         assert_eq!(
             reply.headers()["x-trine-shards"],
@@ -128,9 +135,9 @@ mod tests {
     fn a_long_list_keeps_what_is_missing_and_stays_a_list() {
         let many =
             |missing: u32| (0..4_096).map(move |n| answer(n, u64::from(n >= missing), (n < missing).then_some("x")));
-        let few = shards(&Completeness { shards: many(2).collect() });
+        let few = shards(&Completeness { shards: many(2).collect(), notes: Vec::new() });
         assert_eq!(few, r#"0;node="node-1";missing, 1;node="node-1";missing"#);
-        let all = shards(&Completeness { shards: many(4_096).collect() });
+        let all = shards(&Completeness { shards: many(4_096).collect(), notes: Vec::new() });
         assert!(all.len() <= SHARDS_BYTES_MAX && all.ends_with(";missing"), "{all}");
     }
 

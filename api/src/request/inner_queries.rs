@@ -23,10 +23,10 @@ pub(super) struct InnerQueries {
 }
 
 impl InnerQueries {
-    pub(super) fn new(api: &Api, all: &HeaderMap) -> Self {
+    pub(super) fn new(behind: Arc<dyn Scatter>, api: &Api, all: &HeaderMap) -> Self {
         let sent = |name| all.get(name).map(|value| (HeaderName::from_static(name), value.clone()));
         let headers = query_limits::HEADERS.into_iter().filter_map(sent).collect();
-        Self { behind: api.read().scatter(), api: api.clone(), headers }
+        Self { behind, api: api.clone(), headers }
     }
 }
 

@@ -1,10 +1,11 @@
 //! `/api/metrics/query_range` and `/api/metrics/query`, and their gRPC messages.
 use opentelemetry_proto::tonic::common::v1::KeyValue;
+use trine_query::fragment::Language;
 use trine_query::go::duration;
 use trine_query::promql::format_duration_ms;
 use trine_query::scatter::QueryContext;
 use trine_query::traceql::{self, Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries};
-use trine_store::model::Value;
+use trine_store::model::{Signal, Value};
 
 use super::json::{Message, push_double, push_pair};
 use super::otlp::pair_of;
@@ -13,6 +14,7 @@ use super::{params, pb, search};
 use crate::decode::time::{prom_duration_ms, rfc3339_time_ns};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
+use crate::request::kept;
 use crate::request::params::Params;
 use crate::request::reply;
 use crate::state::slow::Watched;
@@ -163,8 +165,12 @@ pub(crate) async fn run(
 ) -> Result<(MetricsRequest, MetricsAnswer), ApiError> {
     let asked = Asked::of_url(&call.params, call.api.now_ns(), is_range)?;
     let request = asked.request(call.api.limits_of(&call.tenant).traces_metrics_range_ms)?;
+    call.note(Language::TraceQl, &request.query);
     let mut watched = Watched::span_metrics(&ctx.tenant, &request, call.api.config().slow_query_ms);
-    let answer = traceql::metrics(&call.scatter(), ctx, &request).await?;
+    let mut answer = traceql::metrics(&call.scatter(), ctx, &request).await?;
+    let end_ns = request.start_ns.saturating_add(request.step_ns.saturating_mul(request.count.into()));
+    call.note_dropped(&request.query, (request.start_ns, end_ns), &mut answer.completeness);
+    answer.completeness.notes.extend(kept::uncounted(&call.api, &call.tenant, Signal::Traces, request.start_ns));
     watched.inspected(answer.metrics, answer.series.len());
     Ok((request, answer))
 }

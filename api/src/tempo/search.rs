@@ -1,8 +1,9 @@
 //! `/api/search` and the messages of a search answer.
 use prost::Message as _;
+use trine_query::fragment::Language;
 use trine_query::memory::Charge;
 use trine_query::scatter::{Completeness, QueryContext};
-use trine_query::traceql::{self, SearchAnswer, SpanHit, SpanSetHit, TraceHit};
+use trine_query::traceql::{self, SearchAnswer, SearchQuery, SpanHit, SpanSetHit, TraceHit};
 use trine_store::model::Value;
 
 use super::accept::{Accept, accept_of};
@@ -17,10 +18,19 @@ use crate::state::slow::Watched;
 /// Runs a search under the tenant's limits.
 pub(crate) async fn run(call: &Call, ctx: &QueryContext) -> Result<SearchAnswer, ApiError> {
     let request = params::search(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
+    call.note(Language::TraceQl, noted_text(&request.query));
     let mut watched = Watched::search(&ctx.tenant, &request, call.api.config().slow_query_ms);
-    let answer = traceql::search(&call.scatter(), ctx, &request).await?;
+    let mut answer = traceql::search(&call.scatter_with_kept(), ctx, &request).await?;
+    if let SearchQuery::TraceQl(query) = &request.query {
+        call.note_dropped(query, (request.start_ns, request.end_ns), &mut answer.completeness);
+    }
     watched.inspected(answer.metrics, answer.traces.len());
     Ok(answer)
+}
+
+/// A search by tags may match any span.
+fn noted_text(query: &SearchQuery) -> &str {
+    if let SearchQuery::TraceQl(text) = query { text } else { "{}" }
 }
 
 /// `/api/search`.

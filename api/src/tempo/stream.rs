@@ -9,8 +9,10 @@ use axum::Router;
 use futures::stream::{self, StreamExt};
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status};
+use trine_query::fragment::Language;
 use trine_query::scatter::QueryContext;
 use trine_query::traceql::{self, MetricsAnswer, SearchAnswer, SearchQuery, SearchRequest, TagScope};
+use trine_store::model::Signal;
 
 use self::pace::{Charged, Messages, Pending, paced};
 use self::update::Update;
@@ -18,8 +20,10 @@ use super::metrics::{self, Asked};
 use super::pb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use super::{params, pb, search, tags};
 use crate::error::{ApiError, Family};
-use crate::request::call::scatter_of;
+use crate::request::call::{scatter_of, scatter_with_kept};
 use crate::request::completeness::is_strict;
+use crate::request::kept;
+use crate::request::reader;
 use crate::request::tenant::tenants_of;
 use crate::state::Api;
 use crate::state::slow::Watched;
@@ -46,6 +50,20 @@ impl Querier {
         let headers = request.metadata().clone().into_headers();
         let tenant: Arc<str> = tenants_of(&headers, self.0.config().require_tenant, operation)?;
         Ok((request.into_inner(), self.0.query_context(&tenant, None, is_strict(&headers))))
+    }
+
+    /// Accepts a query, and counts it as a read of its spans.
+    fn accept_read<M>(
+        &self,
+        mut request: Request<M>,
+        operation: &str,
+        text: fn(&M) -> &str,
+    ) -> Result<(M, QueryContext), ApiError> {
+        let (headers, extensions) =
+            (request.metadata().clone().into_headers(), std::mem::take(request.extensions_mut()));
+        let (message, ctx) = self.accept(request, operation)?;
+        reader::note(&self.0, &ctx.tenant, (&headers, &extensions), Language::TraceQl, text(&message));
+        Ok((message, ctx))
     }
 
     fn range_ns(&self, ctx: &QueryContext, start_s: u32, end_s: u32) -> Result<(i64, i64), ApiError> {
@@ -89,7 +107,8 @@ impl Querier {
         request: Request<pb::SearchRequest>,
         pending: Pending<pb::SearchResponse>,
     ) -> Result<Charged<pb::SearchResponse>, ApiError> {
-        let (r, ctx) = self.accept(request, "tempo_search")?;
+        let (r, ctx) =
+            self.accept_read(request, "tempo_search", |r| if r.query.is_empty() { "{}" } else { &r.query })?;
         let (start_ns, end_ns) = self.range_ns(&ctx, r.start, r.end)?;
         params::check_query(&r.query)?;
         let listed = self.0.running().enter(&ctx.tenant, "traceql", &r.query);
@@ -117,7 +136,7 @@ impl Querier {
         };
         let mut report = |done, part: &SearchAnswer| message(part).map(|update| pending.add(done, update));
         let answer = listed
-            .run(traceql::search_in_slices(&scatter_of(&self.0, &ctx.tenant), &ctx, &request, &mut report))
+            .run(traceql::search_in_slices(&scatter_with_kept(&self.0, &ctx.tenant), &ctx, &request, &mut report))
             .await?;
         watched.inspected(answer.metrics, answer.traces.len());
         Ok(message(&answer)?)
@@ -137,9 +156,10 @@ impl Querier {
             search::rendering(ctx, answer.held.as_deref()).map(|held| (render(answer, request.series_max), held))
         };
         let mut report = |done, part: &MetricsAnswer| message(part).map(|update| pending.add(done, update));
-        let answer = listed
+        let mut answer = listed
             .run(traceql::metrics_in_slices(&scatter_of(&self.0, &ctx.tenant), ctx, &request, &mut report))
             .await?;
+        answer.completeness.notes.extend(kept::uncounted(&self.0, &ctx.tenant, Signal::Traces, request.start_ns));
         watched.inspected(answer.metrics, answer.series.len());
         Ok(message(&answer)?)
     }
@@ -149,7 +169,7 @@ impl Querier {
         request: Request<pb::QueryRangeRequest>,
         pending: Pending<pb::QueryRangeResponse>,
     ) -> Result<Charged<pb::QueryRangeResponse>, ApiError> {
-        let (r, ctx) = self.accept(request, "tempo_metrics")?;
+        let (r, ctx) = self.accept_read(request, "tempo_metrics", |r| &r.query)?;
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
         // A message without a step has 0 in its place.
         let step_ns = if r.step == 0 { metrics::default_step_ns(ns(r.end) - ns(r.start)) } else { ns(r.step) };
@@ -169,7 +189,7 @@ impl Querier {
         request: Request<pb::QueryInstantRequest>,
         pending: Pending<pb::QueryInstantResponse>,
     ) -> Result<Charged<pb::QueryInstantResponse>, ApiError> {
-        let (r, ctx) = self.accept(request, "tempo_metrics")?;
+        let (r, ctx) = self.accept_read(request, "tempo_metrics", |r| &r.query)?;
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
         let (start_ns, end_ns) = (ns(r.start), ns(r.end));
         let asked = Asked { query: r.query, start_ns, end_ns, step_ns: None, exemplars: 0, series_max: 0 };
@@ -187,7 +207,7 @@ impl Querier {
         let (start_ns, end_ns) = self.range_ns(&ctx, r.start, r.end)?;
         let (scope, limit) = (TagScope::parse(&r.scope)?, r.max_tags_per_scope as usize);
         params::check_query(&r.query)?;
-        let scatter = scatter_of(&self.0, &ctx.tenant);
+        let scatter = scatter_with_kept(&self.0, &ctx.tenant);
         Ok(if v1 {
             traceql::tags_v1(&scatter, &ctx, scope, start_ns, end_ns, limit).await?
         } else {
@@ -203,7 +223,7 @@ impl Querier {
         let (r, ctx) = self.accept(request, "tempo_tag_values")?;
         let (start_ns, end_ns) = self.range_ns(&ctx, r.start, r.end)?;
         params::check_query(&r.query)?;
-        let (scatter, limit) = (scatter_of(&self.0, &ctx.tenant), r.max_tag_values as usize);
+        let (scatter, limit) = (scatter_with_kept(&self.0, &ctx.tenant), r.max_tag_values as usize);
         Ok(if v1 {
             traceql::tag_values_v1(&scatter, &ctx, &r.tag_name, start_ns, end_ns, limit).await?
         } else {

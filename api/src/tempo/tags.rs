@@ -144,7 +144,9 @@ fn document<T>(
 pub(super) async fn tags(call: Call) -> Outcome {
     let scope = TagScope::parse(call.params.get("scope").unwrap_or_default())?;
     let (start_ns, end_ns) = params::range(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
-    let answer = traceql::tags_v1(&call.scatter(), &call.context(None), scope, start_ns, end_ns, limit(&call)?).await?;
+    let answer =
+        traceql::tags_v1(&call.scatter_with_kept(), &call.context(None), scope, start_ns, end_ns, limit(&call)?)
+            .await?;
     let message = tags_message(&answer);
     Ok(respond(&call, &answer.completeness, &message, || {
         document("tagNames", &message.tag_names, |out, text| push_json_str(out, text), message.metrics.as_ref())
@@ -157,7 +159,8 @@ pub(crate) async fn find_names(call: &Call) -> Result<TagsAnswer, ApiError> {
     let (start_ns, end_ns) = params::range(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let query = call.params.get("q").unwrap_or_default();
     params::check_query(query)?;
-    Ok(traceql::tags(&call.scatter(), &call.context(None), scope, query, start_ns, end_ns, limit(call)?).await?)
+    Ok(traceql::tags(&call.scatter_with_kept(), &call.context(None), scope, query, start_ns, end_ns, limit(call)?)
+        .await?)
 }
 
 /// `/api/v2/search/tags`.
@@ -180,7 +183,8 @@ pub(super) async fn values(call: Call) -> Outcome {
     let tag = tag_of(&call)?;
     let (start_ns, end_ns) = params::range(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let answer =
-        traceql::tag_values_v1(&call.scatter(), &call.context(None), &tag, start_ns, end_ns, limit(&call)?).await?;
+        traceql::tag_values_v1(&call.scatter_with_kept(), &call.context(None), &tag, start_ns, end_ns, limit(&call)?)
+            .await?;
     let message = values_message(&answer);
     Ok(respond(&call, &answer.completeness, &message, || {
         document("tagValues", &message.tag_values, |out, text| push_json_str(out, text), None)
@@ -192,7 +196,7 @@ pub(crate) async fn find_values(call: &Call, tag: &str) -> Result<TagValuesAnswe
     let (start_ns, end_ns) = params::range(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let query = call.params.get("q").unwrap_or_default();
     params::check_query(query)?;
-    let (scatter, ctx) = (call.scatter(), call.context(None));
+    let (scatter, ctx) = (call.scatter_with_kept(), call.context(None));
     Ok(traceql::tag_values(&scatter, &ctx, tag, query, start_ns, end_ns, limit(call)?).await?)
 }
 

@@ -60,7 +60,7 @@ async fn find(call: &Call, ctx: &QueryContext) -> Result<TraceAnswer, ApiError> 
         let text = format!("http parameter start must be before end. received start={start} end={end}");
         return Err(ApiError::BadRequest(text));
     }
-    Ok(traceql::trace_by_id(&call.scatter(), ctx, id).await?)
+    Ok(traceql::trace_by_id(&call.scatter_with_kept(), ctx, id).await?)
 }
 
 /// `/api/traces/{id}`: 404 with an empty body when there is none.

@@ -8,6 +8,7 @@ use axum::{Extension, Json};
 use http::header::CACHE_CONTROL;
 use trine_protocol::admin::AdminLedgerRow;
 use trine_protocol::overview::{Access, Overview, Refused, Tenant};
+use trine_protocol::tenant::is_companion;
 use trine_store::model::Signal;
 
 use crate::credentials::{AccessMode, Holder};
@@ -57,7 +58,7 @@ async fn tenants(api: &Api, holder: Option<&Holder>) -> Vec<Tenant> {
     let rows = if api.check_ready().is_ok() { api.ledger_rows().await } else { Arc::default() };
     let mut tenants: BTreeMap<String, Tenant> = BTreeMap::new();
     // The row without a name sums the tenants that the ledger has no room for.
-    for row in rows.iter().filter(|row| !row.tenant.is_empty()) {
+    for row in rows.iter().filter(|row| !row.tenant.is_empty() && !is_companion(&row.tenant)) {
         add(tenants.entry(row.tenant.clone()).or_default(), row);
     }
     for (name, refusal) in api.last_refusals().all() {

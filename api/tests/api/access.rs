@@ -107,7 +107,7 @@ async fn each_route_asks_for_the_right_that_it_declares() {
                 (Some("expired"), false),
                 (Some("foreign"), false),
                 (Some("reader"), matches!(rule, Rule::Read | Rule::ReadRules)),
-                (Some("writer"), matches!(rule, Rule::Write | Rule::Export | Rule::Rules)),
+                (Some("writer"), matches!(rule, Rule::Write | Rule::Export | Rule::Keep | Rule::Rules)),
                 (Some("agent"), matches!(rule, Rule::Write | Rule::Export)),
                 (Some("ruler"), matches!(rule, Rule::Rules | Rule::ReadRules)),
                 (Some("deleter"), matches!(rule, Rule::Delete)),

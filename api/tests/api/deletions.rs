@@ -66,7 +66,7 @@ async fn a_large_amount_needs_force_and_is_recorded_without_its_query() {
     assert_refused(&client, body(false, false), 409, "101 traces with 101 spans").await;
     assert_eq!(accepted(&client, body(false, true)).await["amount"], json!({"traces": 101, "spans": 101}));
     let found = client.cluster.deleted_traces.lock().unwrap().remove(0);
-    assert_eq!((found.ids.len(), found.range_ns), (101, (now_ns() - 101, now_ns() - 1)));
+    assert_eq!((found.ids.len(), found.range_ns.0), (101, 0), "expired spans may have any time of the range");
     for change in ["dry run: 101 traces with 101 spans", "", "request 0000000000000001: 101 traces with 101 spans"] {
         let record = audit.try_recv().unwrap();
         assert!(record.change == change && !json!(record).to_string().contains("hunter2"), "{}", json!(record));
@@ -74,9 +74,12 @@ async fn a_large_amount_needs_force_and_is_recorded_without_its_query() {
 }
 
 #[tokio::test]
-async fn more_traces_than_a_request_holds_are_never_deleted_in_part() {
+async fn more_traces_than_a_request_holds_are_deleted_in_part_only_on_request() {
     let client = with_traces(4_001).await;
     assert_refused(&client, json!({"signal": "traces", "query": "{}", "force": true}), 400, "more than 4000").await;
+    let receipt =
+        accepted(&client, json!({"signal": "traces", "query": "{}", "in_parts": true, "dry_run": true})).await;
+    assert_eq!([&receipt["has_more"], &receipt["amount"]["traces"]], [&json!(true), &json!(4_000)]);
 }
 
 #[tokio::test]
@@ -87,7 +90,10 @@ async fn unknown_ids_are_named_and_the_others_deleted() {
     assert_eq!((&receipt["trace_ids"], &receipt["unknown_trace_ids"]), (&known, &unknown));
     let nothing = accepted(&client, json!({"signal": "traces", "trace_ids": ["b"]})).await;
     assert!(nothing["id"].is_null() && nothing["copies"].is_null(), "{nothing}");
-    assert_eq!(client.cluster.deleted_traces.lock().unwrap().len(), 1);
+    accepted(&client, json!({"signal": "traces", "trace_ids": ["b"], "expired": true})).await;
+    let deleted = client.cluster.deleted_traces.lock().unwrap();
+    let requests: Vec<_> = deleted.iter().map(|found| (found.ids.len(), found.range_ns.0)).collect();
+    assert_eq!(requests, [(1, now_ns() - 10), (0, 0)]);
 }
 
 #[tokio::test]
@@ -100,5 +106,16 @@ async fn the_count_of_lines_has_both_ends_and_the_lines_that_a_stage_cannot_read
     for (ms, lines) in [(None, 4), (Some(start_ns / 1_000_000), 2)] {
         let body = json!({"signal": "logs", "query": "{a=`b`} | json", "start_ms": ms, "end_ms": ms, "dry_run": true});
         assert_eq!(accepted(&client, body).await["amount"], json!({"lines": lines}));
+    }
+}
+
+#[tokio::test]
+async fn the_routes_of_loki_and_prometheus_are_recorded_without_access_control() {
+    let client = Client::new();
+    let mut audit = client.api.audit().unwrap();
+    for path in ["/loki/api/v1/delete", "/prometheus/api/v1/admin/tsdb/delete_series"] {
+        client.post(&format!("{path}?match[]=hunter2&query=%7Ba=%22hunter2%22%7D&start=1000000000"), &[], "").await;
+        let record = json!(audit.try_recv().unwrap()).to_string();
+        assert!(record.contains("/delete") && !record.contains("hunter2"), "{record}");
     }
 }

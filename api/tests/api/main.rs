@@ -11,6 +11,7 @@ mod completeness;
 mod delete;
 mod deletions;
 mod demotion;
+mod drop_rules;
 mod good_data;
 mod headers;
 mod home;

@@ -139,3 +139,22 @@ async fn writes_take_one_tenant() {
     assert!(refused.status == 400 && refused.text().contains("takes one tenant"), "{}", refused.text());
     assert_eq!(client.get_with("/api/v1/rules", &BOTH).await.status, 400);
 }
+
+#[tokio::test]
+async fn no_client_reads_or_writes_a_companion() {
+    let client = Client::new();
+    let line = json!({"streams": [{"stream": {"app": "x"}, "values": [[format!("{NOW_S}000000000"), "x"]]}]});
+    for name in ["a~kept", "a~usage", "~kept", "a|a~kept"] {
+        let headers = [("x-scope-orgid", name), ("content-type", "application/json")];
+        for path in ["/loki/api/v1/labels", "/api/search", "/api/traces/1"] {
+            let answer = client.get_with(path, &headers).await;
+            assert!(
+                answer.status.is_client_error() && answer.text().contains("unsupported character"),
+                "{name} {path}: {}",
+                answer.text()
+            );
+        }
+        assert!(client.post("/loki/api/v1/push", &headers, line.to_string()).await.status.is_client_error(), "{name}");
+    }
+    assert!(client.cluster.written.lock().unwrap().is_empty());
+}

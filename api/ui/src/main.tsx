@@ -7,6 +7,7 @@ import './styles/start.css';
 import './styles/metrics.css';
 import './styles/logs.css';
 import './styles/traces.css';
+import './styles/usage.css';
 import './styles/operate.css';
 import { render } from 'preact';
 import { watchOverview } from './api/overview';

@@ -44,6 +44,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         ("explain", r#""promql":"sum(up)","start":"-5m""#),
         ("explain", r#""alert":"A","labels":{"a":"b"}"#),
         ("alerts", ""),
+        ("usage", r#""unread":true"#),
     ];
     let calls = calls.map(|(tool, sent)| message("tools/call", &format!(r#""name":"{tool}","arguments":{{{sent}}}"#)));
     let hello = r#""protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"a","version":"1"}"#;

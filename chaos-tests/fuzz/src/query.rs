@@ -1,8 +1,9 @@
 //! Texts of queries and templates.
 use std::collections::BTreeMap;
 
+use trine_query::fragment::Language;
 use trine_query::go::template::{AlertScope, Queries, QuerySample, check_alert, expand_alert};
-use trine_query::{logql, promql, traceql};
+use trine_query::{logql, promql, traceql, usage};
 
 pub(crate) const TARGETS: [crate::Decoder; 7] = [
     ("promql", |bytes| on_text(bytes, promql_text)),
@@ -22,6 +23,7 @@ fn on_text(bytes: &[u8], run: impl FnOnce(&str)) {
 
 /// What a query is printed as means the same query.
 fn promql_text(text: &str) {
+    drop(usage::selectors(Language::PromQl, text));
     let Ok(printed) = promql::format(text) else { return };
     match promql::format(&printed) {
         Ok(again) => assert_eq!(again, printed, "of {text:?}"),
@@ -30,6 +32,7 @@ fn promql_text(text: &str) {
 }
 
 fn logql_text(text: &str) {
+    drop(usage::selectors(Language::LogQl, text));
     let Ok(parsed) = logql::parse(text) else { return };
     let printed = parsed.to_string();
     match logql::parse(&printed) {
@@ -63,6 +66,7 @@ fn alert_template(text: &str) {
 }
 
 fn traceql_text(text: &str) {
+    drop(usage::selectors(Language::TraceQl, text));
     let Ok(parsed) = traceql::parser::parse(text) else { return };
     let printed = parsed.to_string();
     match traceql::parser::parse(&printed) {

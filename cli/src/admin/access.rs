@@ -7,7 +7,7 @@ use trine_protocol::text::columns::listed;
 use super::super::out;
 use super::Client;
 use crate::error::Error;
-use crate::moment::{now_ms, seconds, seconds_or_none};
+use crate::moment::{now_ms, seconds, seconds_or_none, span};
 
 const TOKEN_EXAMPLES: &str = "Examples:
   trine admin token create agents --scope ingest --tenant team-a
@@ -23,13 +23,13 @@ enum TokenCommand {
     Create {
         /// Name of the token: letters, digits, `-`, `_`, `.` and `@`.
         name: String,
-        /// Scope: `read`, `ingest`, `rules`, `write` and `delete` for tenants, `admin` for the cluster. May be repeated.
+        /// Scope: `read`, `ingest`, `rules`, `write` and `delete` for tenants, `admin` for the cluster. Repeatable.
         #[arg(long = "scope", value_name = "SCOPE", required = true)]
         scopes: Vec<String>,
-        /// Tenant, or a pattern such as `team-*`. May be repeated.
+        /// Tenant, or a pattern such as `team-*`. Repeatable.
         #[arg(long = "tenant", value_name = "TENANT")]
         tenants: Vec<String>,
-        /// Time after which the token is refused, such as 90d [default: it does not expire].
+        /// Lifetime of the token, such as 90d [default: it does not expire].
         #[arg(long, value_name = "TIME", value_parser = seconds)]
         expires: Option<f64>,
     },
@@ -43,10 +43,10 @@ enum TokenCommand {
     Rotate {
         /// Name of the token.
         name: String,
-        /// New time after which the token is refused, such as 90d [default: the token keeps its end].
+        /// New lifetime of the token, such as 90d [default: the token keeps its end].
         #[arg(long, value_name = "TIME", value_parser = seconds)]
         expires: Option<f64>,
-        /// Time for which the old value is still valid; 0 for a value that others know [default: 1d].
+        /// Remaining lifetime of the old value; 0 for a value that others know [default: 1d].
         #[arg(long, value_name = "TIME", value_parser = seconds_or_none)]
         overlap: Option<f64>,
     },
@@ -108,16 +108,6 @@ fn encoded(name: &str) -> String {
     name.bytes()
         .map(|b| if b.is_ascii_alphanumeric() { char::from(b).to_string() } else { format!("%{b:02X}") })
         .collect()
-}
-
-/// Time between two, in one unit.
-fn span(ms: i64) -> String {
-    match ms.max(0) / 1000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ 120..7200 => format!("{} min", seconds / 60),
-        seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
-        seconds => format!("{} d", seconds / 86_400),
-    }
 }
 
 fn table(tokens: &[AdminToken], now_ms: i64) -> String {

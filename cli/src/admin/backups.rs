@@ -29,7 +29,7 @@ const EXAMPLES: &str = "Examples:
   trine backup stop
 
 A directory is an absolute path on the nodes, and all nodes must share it. It may also be a URL with s3://, gs:// or \
-az://, if the nodes have the section [object_store] in their configuration.";
+az://, if the nodes' configuration has [object_store].";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -89,7 +89,7 @@ enum BackupCommand {
         /// Do not repeat this deletion, which came after the restored time, or `all`. `--dry-run` lists them. Repeatable.
         #[arg(long, value_name = "ID")]
         skip_deletion: Vec<String>,
-        /// Go on without the blocks that are damaged in the backup, and name them.
+        /// Skip the backup's damaged blocks, and name them.
         #[arg(long)]
         allow_missing: bool,
         #[command(flatten)]

@@ -14,7 +14,7 @@ pub(super) struct CardinalityFlags {
     /// Show only this tenant [default: the 20 tenants with the most samples].
     #[arg(long)]
     tenant: Option<String>,
-    /// Number of rows in each table, from 1 to 50.
+    /// Rows per table, from 1 to 50.
     #[arg(long, default_value_t = 10)]
     limit: usize,
     /// Print the JSON document of the admin API.

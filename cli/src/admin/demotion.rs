@@ -26,31 +26,31 @@ const DEMOTION_EXAMPLES: &str = "Examples:
 enum DemotionCommand {
     /// List the demoted labels. This is the default.
     List,
-    /// Remove a label from the incoming samples of a metric. Takes effect after a few seconds.
+    /// Remove a label from the incoming samples of a metric. Takes effect within seconds.
     #[command(after_help = DEMOTION_EXAMPLES)]
     Add {
         /// Name of the metric.
         metric: String,
         /// Name of the label.
         label: String,
-        /// Tenant that owns the metric.
+        /// The metric's tenant.
         #[arg(long, default_value = "default")]
         tenant: String,
-        /// Change nothing. Only show the number of series that would remain.
+        /// Only count the series that would remain.
         #[arg(long)]
         dry_run: bool,
         /// Demote the label even if several current sources would then write to the same series.
         #[arg(long)]
         force: bool,
     },
-    /// Keep the label of incoming samples again. Takes effect after a few seconds.
+    /// Keep the label of incoming samples again. Takes effect within seconds.
     #[command(after_help = DEMOTION_EXAMPLES)]
     End {
         /// Name of the metric.
         metric: String,
         /// Name of the label.
         label: String,
-        /// Tenant that owns the metric.
+        /// The metric's tenant.
         #[arg(long, default_value = "default")]
         tenant: String,
     },

@@ -36,10 +36,8 @@ pub(super) async fn run(client: &Client, LedgerFlags { verify, cold, tenant, jso
     let then = "GET /admin/v1/ledger/verify shows their progress and results";
     let verification =
         if verify { Some(super::unless_interrupted(verified(client, cold, json), then).await?) } else { None };
-    let mut ledger: AdminLedger = client.get("/admin/v1/ledger").await?;
-    if let Some(tenant) = &tenant {
-        ledger.retain(tenant);
-    }
+    let params = tenant.as_deref().map(|tenant| ("tenant", tenant));
+    let ledger: AdminLedger = client.get_with("/admin/v1/ledger", params).await?;
     if json {
         let mut document = serde_json::json!({ "ledger": ledger });
         if let Some(verification) = &verification {
@@ -97,7 +95,9 @@ fn table(ledger: &AdminLedger, verified: bool) -> String {
         "TENANT", "SIGNAL", "RECEIVED", "ACKNOWLEDGED", "REJECTED", "UNCLEAR", "IN FLIGHT"
     ));
     for r in ledger.facts.iter().filter(|r| r.received > 0) {
-        let reasons: Vec<String> = r.rejected_by_reason.iter().map(|r| format!("{} {}", r.facts, r.reason)).collect();
+        let rejected = r.rejected_by_reason.iter().map(|r| format!("{} {}", r.facts, r.reason));
+        let dropped = r.dropped_by_rule.iter().map(|r| format!("{} dropped by rule {}", r.facts, r.rule));
+        let reasons: Vec<String> = rejected.chain(dropped).collect();
         line(format_args!(
             "{:<16} {:<8} {:>12} {:>12} {:>10} {:>8} {:>9}  {}",
             named(&r.tenant),

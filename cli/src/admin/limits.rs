@@ -41,7 +41,7 @@ enum LimitsCommand {
         #[arg(long)]
         tenant: Option<String>,
     },
-    /// Read the `overrides` of Mimir, Loki or Tempo. Sets all of their limits at once, or none if the file has a mistake.
+    /// Read the `overrides` of Mimir, Loki or Tempo. Sets all limits at once, or none if the file has a mistake.
     Import {
         /// File with the limits in YAML: a configuration, its `overrides`, ConfigMaps, or the values of a Helm chart.
         file: PathBuf,

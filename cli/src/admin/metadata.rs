@@ -17,13 +17,13 @@ pub struct RecoverMetadataFlags {
     /// Data directory of the surviving node. The node must not be running.
     #[arg(long)]
     pub data_dir: PathBuf,
-    /// Id of the cluster to recover. Without it, the command changes nothing and shows what it would do.
+    /// Id of the cluster to recover. Without it, the command shows its plan and changes nothing.
     #[arg(long, value_name = "CLUSTER_ID")]
     pub confirm_cluster: Option<String>,
     /// Restore from this export file instead of the data directory.
     #[arg(long)]
     pub from: Option<PathBuf>,
-    /// Use the export even if the node's own copy is newer. Changes that are only in that copy are lost.
+    /// Use the export even if the node's own copy is newer. That copy's later changes are lost.
     #[arg(long, requires = "from")]
     pub take_older: bool,
 }

@@ -62,10 +62,10 @@ pub(super) struct ConfigureNodeFlags {
     /// Name of the node.
     #[arg(value_name = "NODE")]
     name: String,
-    /// Zone. It applies instead of the one in the node's file.
+    /// Zone. It overrides the node's file.
     #[arg(long)]
     zone: Option<String>,
-    /// Share of data, as a percentage of that of other nodes.
+    /// Share of data, in percent of other nodes' share.
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     weight: Option<u32>,
 }

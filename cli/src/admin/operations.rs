@@ -27,10 +27,10 @@ const MOVES_TOLD_MAX: usize = 40;
 /// Flags of the commands that follow their operation to its end.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct FollowFlags {
-    /// Show the plan and change nothing.
+    /// Only show the plan.
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Return once the operation has begun. `trine admin operations` shows its progress.
+    /// Only start the work. `trine admin operations` shows its progress.
     #[arg(long, conflicts_with = "dry_run")]
     pub(super) no_wait: bool,
     /// Print the JSON document of the admin API.
@@ -41,7 +41,7 @@ pub(super) struct FollowFlags {
 /// Flags of every command that starts an operation.
 #[derive(Debug, Args)]
 pub(super) struct NewOperationFlags {
-    /// Show the plan and change nothing.
+    /// Only show the plan.
     #[arg(long)]
     dry_run: bool,
     /// Max rate at which a node copies, such as 64MiB [default: the setting balance.rate].
@@ -257,6 +257,7 @@ pub(super) fn kind(kind: OperationKind) -> &'static str {
         OperationKind::Verify => "verify",
         OperationKind::Restore => "restore",
         OperationKind::Split => "split",
+        OperationKind::Keep => "keep",
     }
 }
 

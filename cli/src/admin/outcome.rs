@@ -24,6 +24,7 @@ pub(super) fn activity(operation: &AdminOperation) -> Option<String> {
         OperationKind::Backup => Some("copying to the backup".to_owned()),
         OperationKind::Verify => Some("reading the backup".to_owned()),
         OperationKind::Restore => Some("fetching from the backup".to_owned()),
+        OperationKind::Keep => Some(format!("{} % of the stored traces searched", operation.done_percent.unwrap_or(0))),
         OperationKind::Split => {
             let made = operation.new_shards.as_ref().map_or(0, Vec::len);
             Some(format!(
@@ -40,9 +41,14 @@ pub(super) fn activity(operation: &AdminOperation) -> Option<String> {
     }
 }
 
-/// The directory or shard that an operation works on.
+/// The directory, rule or shard that an operation works on.
 pub(super) fn subject(operation: &AdminOperation) -> Option<String> {
-    operation.directory.clone().or_else(|| operation.shard.map(|shard| format!("shard {shard}")))
+    operation
+        .directory
+        .as_ref()
+        .or(operation.keep_rule.as_ref())
+        .cloned()
+        .or_else(|| operation.shard.map(|shard| format!("shard {shard}")))
 }
 
 /// The operation with its result and its problems. `None` for other kinds.
@@ -60,7 +66,7 @@ fn facts(operation: &AdminOperation) -> Vec<String> {
     let is_done = operation.state == AdminOperationState::Done;
     let all = bytes(operation.bytes);
     let size = match operation.state {
-        _ if operation.kind == OperationKind::Split => None,
+        _ if matches!(operation.kind, OperationKind::Split | OperationKind::Keep) => None,
         AdminOperationState::Planned if operation.kind == OperationKind::Verify => None,
         AdminOperationState::Done if operation.kind == OperationKind::Verify => Some(format!("{all} read, no damage")),
         AdminOperationState::Planned | AdminOperationState::Done => Some(format!("{all} of data")),
@@ -78,6 +84,7 @@ fn facts(operation: &AdminOperation) -> Vec<String> {
         operation.at_ms.map(|at_ms| format!("state of {}", time(at_ms))),
         operation.shards.map(|count| counted(count, "shard[s]")),
         new_shards,
+        operation.done_percent.map(|percent| format!("{percent} % searched")),
         size,
         operation.copied_bytes.filter(|_| is_done).map(|copied| format!("{} copied", bytes(copied))),
     ];

@@ -28,7 +28,7 @@ pub(super) struct RecoverShardFlags {
     /// Number of the shard, or `all` for every shard without a majority.
     #[arg(value_name = "SHARD")]
     shards: Shards,
-    /// Id of the cluster. Without it, the command changes nothing and shows what it would do.
+    /// Id of the cluster. Without it, the command shows its plan and changes nothing.
     #[arg(long, value_name = "CLUSTER_ID")]
     confirm_cluster: Option<String>,
     /// Print the JSON document of the admin API.

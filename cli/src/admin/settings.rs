@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
-use trine_protocol::text::columns::aligned;
+use trine_protocol::text::columns::listed;
 use trine_protocol::text::plural::counted;
 
 use super::super::out;
@@ -64,14 +64,25 @@ pub(super) async fn run(client: &Client, SettingsFlags { command, json }: Settin
     };
     match json {
         true => out::json(&changed),
-        false => out::line(format_args!("{}", outcome(&changed, now_ms()))),
+        false => tell(&changed),
     }
 }
 
 /// Changes settings and prints the outcome.
 pub(super) async fn change(client: &Client, request: &SettingsRequest) -> Result<(), Error> {
     let changed = patched(client, request).await?;
-    out::line(format_args!("{}", outcome(&changed, now_ms())))
+    tell(&changed)
+}
+
+/// Prints the outcome. A small estimate must not make a change look harmless.
+fn tell(change: &AdminSettingsChange) -> Result<(), Error> {
+    out::line(format_args!("{}", outcome(change, now_ms())))?;
+    if change.state == AdminChangeState::Waiting {
+        out::note(format_args!(
+            "This change deletes data for good. The estimate leaves out newly received data and rules for streams."
+        ))?;
+    }
+    Ok(())
 }
 
 async fn patched(client: &Client, request: &SettingsRequest) -> Result<AdminSettingsChange, Error> {
@@ -148,7 +159,7 @@ fn table(settings: &AdminSettings, now_ms: i64) -> String {
     for (tenant, values) in &settings.tenants {
         rows.extend(values.iter().map(|(name, value)| row(tenant, name, value)));
     }
-    let mut text = aligned(&rows);
+    let mut text = listed(&rows);
     let waiting = settings.changes.iter().filter(|change| change.state == AdminChangeState::Waiting);
     for (n, change) in waiting.enumerate() {
         let gap = if n == 0 { "\n" } else { "" };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde::Serialize;
 use trine_protocol::admin::AdminLedger;
+use trine_protocol::tenant::is_companion;
 use trine_protocol::text::columns::aligned;
 
 use super::super::out;
@@ -39,7 +40,8 @@ pub(super) async fn run(client: &Client, TenantsFlags { json }: TenantsFlags) ->
 fn of(ledger: &AdminLedger) -> Vec<Tenant> {
     let mut tenants: BTreeMap<&str, Tenant> = BTreeMap::new();
     // A row without a name counts tenants that have no row of their own.
-    for row in ledger.facts.iter().filter(|row| row.in_heads + row.sealed > 0 && !row.tenant.is_empty()) {
+    let named = ledger.facts.iter().filter(|row| !row.tenant.is_empty() && !is_companion(&row.tenant));
+    for row in named.filter(|row| row.in_heads + row.sealed > 0) {
         let tenant = tenants.entry(&row.tenant).or_default();
         tenant.tenant.clone_from(&row.tenant);
         let count = match row.signal.as_str() {
@@ -73,8 +75,13 @@ mod tests {
             sealed,
             ..AdminLedgerRow::default()
         };
-        let facts =
-            vec![row("b", "metrics", 1, 2), row("a", "logs", 0, 5), row("b", "traces", 7, 0), row("c", "logs", 0, 0)];
+        let facts = vec![
+            row("b", "metrics", 1, 2),
+            row("a", "logs", 0, 5),
+            row("b", "traces", 7, 0),
+            row("c", "logs", 0, 0),
+            row("b~kept", "traces", 1, 0),
+        ];
         let tenants = of(&AdminLedger { facts, ..AdminLedger::default() });
         let expected =
             "TENANT  SAMPLES  LOG LINES  SPANS\na             0          5      0\nb             3          0      7\n";

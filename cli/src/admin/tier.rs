@@ -30,7 +30,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct TierFlags {
-    /// Show progress bars until no block waits for its upload or download.
+    /// Show progress until all blocks have moved.
     #[arg(long, global = true)]
     watch: bool,
     /// Print a JSON document.

@@ -17,7 +17,7 @@ const UPGRADE_EXAMPLES: &str = "Examples:
 enum UpgradeCommand {
     /// Raise the cluster to the newest feature level. No node can return to the release before.
     Finalize {
-        /// Lost nodes, with commas between them. They need not answer, and can only return with the new release.
+        /// Lost nodes, comma-separated. They need not answer, and can only return with the new release.
         #[arg(long, value_name = "NODES", value_delimiter = ',')]
         lost: Vec<String>,
     },

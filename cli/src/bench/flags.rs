@@ -73,28 +73,28 @@ pub(crate) struct BenchTarget {
     /// Base URL or endpoint of a server. Repeat the flag for each node of a cluster.
     #[arg(long)]
     pub(crate) url: Vec<String>,
-    /// Process id of the server at --url, to measure its CPU and memory. May be repeated.
+    /// Process id of the server at --url, to measure its CPU and memory. Repeatable.
     #[arg(long)]
     pub(crate) pid: Vec<u32>,
-    /// Data directory of the server at --url, to measure its size on disk. May be repeated.
+    /// Data directory of the server at --url, to measure its size on disk. Repeatable.
     #[arg(long)]
     pub(crate) server_data_dir: Vec<PathBuf>,
-    /// Start a cluster of 1 or 3 nodes with this binary and measure it. May be repeated.
+    /// Start and measure 1 or 3 nodes of this binary. Repeatable.
     #[arg(long, value_name = "NODES")]
     pub(crate) local: Vec<u16>,
-    /// Configuration key for the nodes of --local, as `section.key=value`. May be repeated.
+    /// Configuration key for the nodes of --local, as `section.key=value`. Repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
-    /// Also start this Prometheus binary and measure it with the same requests.
+    /// Also measure this Prometheus binary with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) prometheus: Option<PathBuf>,
-    /// Also start this VictoriaMetrics binary (single node) and measure it with the same requests.
+    /// Also measure this VictoriaMetrics binary (single node) with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) victoria_metrics: Option<PathBuf>,
-    /// Directory for the data of the started servers, which is then kept [default: a temporary directory, removed at the end].
+    /// Directory that keeps the started servers' data [default: a temporary directory, removed at the end].
     #[arg(long)]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Number of times to measure each started server. The servers take turns.
+    /// Measurements of each started server. The servers take turns.
     #[arg(long, default_value_t = 1)]
     pub(crate) repeat: u32,
     /// Seed for the generated data.
@@ -102,13 +102,13 @@ pub(crate) struct BenchTarget {
     pub(crate) seed: u64,
     #[command(flatten)]
     pub(crate) sign_in: SignIn,
-    /// Number of connections. Each one sends its own part of the load.
+    /// Number of connections that share the load.
     #[arg(long, default_value_t = 8)]
     pub(crate) connections: usize,
     /// Time of the newest sample, log line or span, as Unix time in ms [default: now].
     #[arg(long)]
     pub(crate) end_ms: Option<i64>,
-    /// Time range of the generated log lines and traces, in seconds.
+    /// Seconds that the generated lines and traces cover.
     #[arg(long, default_value_t = 3600)]
     pub(crate) span_s: u64,
     /// Print the results as JSON.
@@ -123,19 +123,19 @@ pub(crate) struct BenchMetrics {
     /// Number of simulated hosts.
     #[arg(long, default_value_t = 100)]
     pub(crate) hosts: u32,
-    /// Number of series of each host.
+    /// Series per host.
     #[arg(long, default_value_t = 100)]
     pub(crate) series: u32,
-    /// Time between two samples of a series, in seconds.
+    /// Seconds between two samples of a series.
     #[arg(long, default_value_t = 15)]
     pub(crate) interval_s: u32,
     /// Total number of samples, rounded up so that all series have the same number.
     #[arg(long, default_value_t = 10_000_000)]
     pub(crate) samples: u64,
-    /// Number of samples in each request.
+    /// Samples per request.
     #[arg(long, default_value_t = 5_000)]
     pub(crate) samples_per_request: u64,
-    /// Number of times to run each query of the query benchmark after the writes. 0 runs none.
+    /// Runs of each benchmark query after the writes. 0 runs none.
     #[arg(long, default_value_t = 15)]
     pub(crate) queries: u32,
 }
@@ -150,17 +150,17 @@ pub(crate) struct BenchLogs {
     /// Number of log streams.
     #[arg(long, default_value_t = 200)]
     pub(crate) streams: u32,
-    /// Size of the log lines in each request, in bytes or with a unit such as KiB.
+    /// Size of each request's lines, in bytes or with a unit such as KiB.
     #[arg(long, default_value_t = 1 << 20, value_parser = size::parse)]
     pub(crate) request_bytes: u64,
-    /// Number of times to run each query of the query benchmark after the writes. 0 runs none. The queries run over the
+    /// Runs of each benchmark query after the writes. 0 runs none. The queries run over the
     /// sealed lines, and then over a twentieth more that are not sealed. The delay of a tail is measured, too.
     #[arg(long, default_value_t = 0)]
     pub(crate) queries: u32,
-    /// Also start this Loki binary and measure it with the same requests.
+    /// Also measure this Loki binary with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) loki: Option<PathBuf>,
-    /// Also start this VictoriaLogs binary (single node) and measure it with the same requests.
+    /// Also measure this VictoriaLogs binary (single node) with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) victoria_logs: Option<PathBuf>,
 }
@@ -172,10 +172,10 @@ pub(crate) struct BenchTraces {
     /// Total number of spans.
     #[arg(long, default_value_t = 1_000_000)]
     pub(crate) spans: u64,
-    /// Number of spans in each request, rounded up to whole traces.
+    /// Spans per request, rounded up to whole traces.
     #[arg(long, default_value_t = 2_000)]
     pub(crate) spans_per_request: u64,
-    /// Number of times to run each query of the query benchmark after the writes. 0 runs none.
+    /// Runs of each benchmark query after the writes. 0 runs none.
     #[arg(long, default_value_t = 0)]
     pub(crate) queries: u32,
     /// Fill each span up to this number of attributes, at most 20. Its resource has 10 more.
@@ -184,10 +184,10 @@ pub(crate) struct BenchTraces {
     /// Compress the requests with gzip.
     #[arg(long)]
     pub(crate) gzip: bool,
-    /// Also start this Tempo binary and measure it with the same requests.
+    /// Also measure this Tempo binary with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) tempo: Option<PathBuf>,
-    /// Also start this VictoriaTraces binary (single node) and measure it with the same requests.
+    /// Also measure this VictoriaTraces binary (single node) with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) victoria_traces: Option<PathBuf>,
     /// Measure the nodes of --local with metrics from traces `off`, `on`, or both as `off,on` [default: their settings].

@@ -54,7 +54,7 @@ pub(crate) struct BenchScale {
     /// Samples of each series. Their times are 15 s apart, and they are sent as fast as the server takes them.
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) scrapes: u32,
-    /// Pods that are replaced in five minutes, in percent.
+    /// Percentage of pods replaced in five minutes.
     #[arg(long, value_name = "PERCENT", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100))]
     pub(crate) churn: u32,
     /// Age of the newest sample. Blocks that are some hours old are compacted at once.
@@ -78,10 +78,10 @@ pub(crate) struct BenchScale {
     /// Number of nodes, which this binary starts in a temporary directory.
     #[arg(long, value_name = "NODES", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub(crate) local: u16,
-    /// Configuration key for the nodes, as `section.key=value`. May be repeated.
+    /// Configuration key for the nodes, as `section.key=value`. Repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
-    /// Measure this VictoriaMetrics binary in the place of Trine, with the same series and queries.
+    /// Measure this VictoriaMetrics binary instead of Trine, with the same series and queries.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["days", "restart", "local", "set", "tenants"])]
     pub(crate) victoria_metrics: Option<PathBuf>,
     /// Keep data and logs of the servers in this directory.

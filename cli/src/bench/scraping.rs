@@ -40,19 +40,19 @@ pub(crate) struct BenchScraping {
     /// Time between two scrapes of a target.
     #[arg(long, value_name = "TIME", default_value = "4s", value_parser = seconds)]
     pub(crate) interval: f64,
-    /// Time for which each server scrapes in each run.
+    /// Length of each server's run.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = seconds)]
     pub(crate) duration: f64,
-    /// Start a cluster of 1 or 3 nodes with this binary and measure it. May be repeated.
+    /// Start and measure 1 or 3 nodes of this binary. Repeatable.
     #[arg(long, value_name = "NODES", default_values_t = [1, 3])]
     pub(crate) local: Vec<u16>,
-    /// Configuration key for the nodes of --local, as `section.key=value`. May be repeated.
+    /// Configuration key for the nodes of --local, as `section.key=value`. Repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
-    /// Also start this Prometheus binary and measure it with the same targets.
+    /// Also measure this Prometheus binary with the same targets.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) prometheus: Option<PathBuf>,
-    /// Directory for the data of the started servers, which is then kept [default: a temporary directory, removed at the end].
+    /// Directory that keeps the started servers' data [default: a temporary directory, removed at the end].
     #[arg(long)]
     pub(crate) data_dir: Option<PathBuf>,
     /// Seed for the values of the samples.

@@ -40,6 +40,9 @@ impl Connection {
 
 /// Names the tenant of a large write if the environment has it, because the command line may not show it.
 pub(crate) fn note_tenant_of_environment(tenant: Option<&str>) -> Result<(), Error> {
+    if std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some("--tenant")) {
+        return Ok(());
+    }
     let name = std::env::var("TRINE_TENANT").ok().filter(|name| !name.is_empty() && tenant == Some(name));
     name.map_or(Ok(()), |name| out::note(format_args!("using the tenant {name} of TRINE_TENANT")))
 }

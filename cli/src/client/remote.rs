@@ -11,6 +11,7 @@ use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{ClientBuilder, Method, RequestBuilder, Response, StatusCode};
 use trine_protocol::tenant::TENANT_HEADER;
+use trine_protocol::usage::IGNORE_USAGE_HEADER;
 
 pub(crate) use super::access::Access;
 use super::sign_in::SignIn;
@@ -103,6 +104,7 @@ impl Remote {
         let builder = Http::signed_in(sign_in).builder(sign_in.tls().map_err(Error::Query)?)?;
         let mut server = Server::new("--url", url, builder, retry_for)?;
         server.headers.insert(STRICT_HEADER, HeaderValue::from_static("true"));
+        server.headers.insert(IGNORE_USAGE_HEADER, HeaderValue::from_static("true"));
         if let Some(tenant) = tenant.filter(|name| !name.is_empty()) {
             let value = tenant.parse().map_err(|_| Error::Usage("--tenant has control characters".into()))?;
             server.headers.insert(TENANT_HEADER, value);

@@ -7,11 +7,15 @@ use crate::words::Quote;
 
 const IDS_SHOWN_MAX: usize = 20;
 
-pub(super) fn receipt(receipt: &Receipt) -> String {
+pub(super) fn receipt(receipt: &Receipt, has_range: bool) -> String {
     let Receipt { amount, tenant, .. } = receipt;
     let verb = if receipt.dry_run { "Dry run: this would delete" } else { "Deleted" };
-    let samples = if amount.series.is_some() { "the samples in the time range from " } else { "" };
-    let mut lines = vec![format!("{verb} {samples}{amount} of the tenant {tenant}.")];
+    let samples = match amount.series {
+        Some(_) if has_range => "the samples in the time range from ",
+        Some(_) => "all samples of ",
+        None => "",
+    };
+    let mut lines = vec![format!("{verb} {samples}{} of the tenant {tenant}.", receipt.summary())];
     lines.extend(ids(&receipt.trace_ids));
     if !receipt.unknown_trace_ids.is_empty() {
         lines.push("Not found, and so not deleted:".to_owned());
@@ -19,6 +23,14 @@ pub(super) fn receipt(receipt: &Receipt) -> String {
     }
     if receipt.dry_run && receipt.needs_force {
         lines.push("This amount needs --force.".to_owned());
+    }
+    if receipt.has_more {
+        lines.push("More traces match, and are deleted in further parts.".to_owned());
+    }
+    if receipt.has_more && receipt.cancel_until_ms.is_some() {
+        lines.push("For over 16,000 traces, turn the cancel window off first:".to_owned());
+        let tenant = Quote::None.escape(tenant);
+        lines.push(format!("  trine admin limits set logs.delete_request_cancel_period=0s --tenant {tenant}"));
     }
     if let Some(copies) = &receipt.copies {
         lines.push(cancellation(receipt));
@@ -49,7 +61,7 @@ fn bounds(Copies { disks_ms, last_copy_ms, outside }: &Copies) -> Vec<String> {
         None => "  backups keep a copy until you remove them, because they do not expire".to_owned(),
     };
     let mut lines = vec![
-        "If the cluster stays healthy and keeps its settings:".to_owned(),
+        "If the cluster stays healthy and keeps its settings, and apart from the exceptions below:".to_owned(),
         format!("  the data leaves the nodes' disks by {}", time(*disks_ms)),
         last,
     ];
@@ -66,7 +78,7 @@ fn time(ms: u64) -> String {
 
 pub(super) fn table(deletions: &[ListedDeletion]) -> String {
     if deletions.is_empty() {
-        return "the tenant has no deletions of logs or traces\n".to_owned();
+        return "the tenant has no deletions of logs or traces; cancelled ones are not listed\n".to_owned();
     }
     let mut rows = vec![["ID", "SIGNAL", "STATE", "MADE", "CANCEL UNTIL", "DATA"].map(str::to_owned).to_vec()];
     for deletion in deletions {
@@ -87,15 +99,18 @@ mod tests {
     #[test]
     fn a_receipt_names_a_last_copy_only_if_backups_expire() {
         let text = |last_copy_ms| {
-            receipt(&Receipt {
-                id: Some("7".to_owned()),
-                tenant: "a".to_owned(),
-                amount: Amount::of_traces(21, 30),
-                trace_ids: vec!["ab".to_owned(); 21],
-                cancel_until_ms: Some(1000),
-                copies: Some(Copies { disks_ms: 2000, last_copy_ms, outside: vec!["pin \x1b".to_owned()] }),
-                ..Receipt::default()
-            })
+            receipt(
+                &Receipt {
+                    id: Some("7".to_owned()),
+                    tenant: "a".to_owned(),
+                    amount: Amount::of_traces(21, 30),
+                    trace_ids: vec!["ab".to_owned(); 21],
+                    cancel_until_ms: Some(1000),
+                    copies: Some(Copies { disks_ms: 2000, last_copy_ms, outside: vec!["pin \x1b".to_owned()] }),
+                    ..Receipt::default()
+                },
+                false,
+            )
         };
         let (bounded, endless) = (text(Some(3000)), text(None));
         for part in [

@@ -27,7 +27,7 @@ pub(super) struct Source {
 impl Source {
     pub(super) fn new(url: &str, tenant: Option<&str>, sign_in: &SignIn) -> Result<Self, Error> {
         // An export with holes looks like one without.
-        Ok(Self { node: Client::with(url, Http::signed_in(sign_in))?.strict(true).for_tenant(tenant) })
+        Ok(Self { node: Client::with(url, Http::signed_in(sign_in))?.strict(true).ignoring_usage().for_tenant(tenant) })
     }
 
     /// Names of metrics with samples in the range, in order.

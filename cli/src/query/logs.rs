@@ -33,7 +33,7 @@ pub(crate) struct LogqlFlags {
     /// End of the range [default: now].
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) end: Option<Moment>,
-    /// Step of a metric query or a plot, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
+    /// Step of a metric query or a plot, in seconds or as 1m30s [default: 1/120 of the range, at least 1s].
     #[arg(long, value_parser = seconds)]
     pub(crate) step: Option<f64>,
     /// Number of lines to show.

@@ -44,7 +44,7 @@ pub(crate) struct TraceqlFlags {
     /// End of the range [default: now].
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) end: Option<Moment>,
-    /// Step of a metrics query, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
+    /// Step of a metrics query, in seconds or as 1m30s [default: 1/120 of the range, at least 1s].
     #[arg(long, value_parser = seconds)]
     pub(crate) step: Option<f64>,
     /// Give one value for the whole range.
@@ -91,7 +91,7 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
             let [start, end] = [start_ms, end_ms].map(|ms| format!("{ms}000000"));
             let pairs = [("q", query), ("start", &start), ("end", &end)];
             let request = client.request(Method::GET, "/api/metrics/query").query(&pairs);
-            show_series(flags, &client.send(request).await?.json()?, end_ms).await
+            show_series(flags, &client.send(request).await?, end_ms).await
         }
         Ok(_) if flags.instant => {
             Err(Error::Usage("--instant needs a metrics query; add `| count_over_time()` to the search".into()))
@@ -99,7 +99,7 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
         Ok(Body::Metrics(_)) => {
             let step_s = flags.step.unwrap_or_else(|| default_step_s(start_ms, end_ms));
             let request = get("/api/metrics/query_range").query(&[("step", step_s)]);
-            show_series(flags, &client.send(request).await?.json()?, end_ms).await
+            show_series(flags, &client.send(request).await?, end_ms).await
         }
         Ok(_) if flags.output.format() == Some(QueryFormat::Plot) => {
             Err(Error::Usage("--format plot needs a metrics query; add `| rate()` to the search".into()))
@@ -112,14 +112,15 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
     }
 }
 
-async fn show_series(flags: &TraceqlFlags, found: &Json, end_ms: i64) -> Result<(), Error> {
-    if let Some(message) = found["message"].as_str() {
+async fn show_series(flags: &TraceqlFlags, answer: &Answer, end_ms: i64) -> Result<(), Error> {
+    let found: Json = answer.json()?;
+    if let Some(message) = found["message"].as_str().or(answer.warning.as_deref()) {
         out::note(format_args!("warning: {message}"))?;
     }
     if found["series"][0].is_null() {
         out::note(nothing::in_range(&flags.node, &flags.query, "spans", |tenant| tenant.spans).await)?;
     }
-    show(found, |json| span_metrics::answer(json, flags.instant.then_some(end_ms)), &flags.output, !flags.instant)
+    show(&found, |json| span_metrics::answer(json, flags.instant.then_some(end_ms)), &flags.output, !flags.instant)
 }
 
 async fn show_traces(client: &Client, flags: &TraceqlFlags, found: &Json) -> Result<(), Error> {
@@ -145,10 +146,10 @@ fn is_trace_id(text: &str) -> bool {
     (1..=32).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Warns if shards are missing from the answer.
+/// Prints the node's warning, and warns if shards are missing from the answer.
 pub(crate) fn tell(answer: Answer) -> Result<Answer, Error> {
+    answer.warning.iter().try_for_each(|warning| out::note(format_args!("warning: {warning}")))?;
     if let Some(partial) = &answer.partial {
-        answer.warning.iter().try_for_each(|warning| out::note(format_args!("warning: {warning}")))?;
         out::note(format_args!(
             "warning: only {partial} shards answered, so the result is incomplete; see `trine admin status` and `trine admin tier`"
         ))?;
@@ -162,7 +163,9 @@ async fn draw(client: &Client, flags: &TraceqlFlags, id: &str) -> Result<(), Err
     let request = request.header("accept", if is_json { "application/json" } else { "application/protobuf" });
     let answer = match client.send(request).await {
         Err(failure) if failure.has_status(StatusCode::NOT_FOUND) => {
-            return Err(Error::Query(format!("no trace has the id {id}; check --tenant")));
+            return Err(Error::Query(format!(
+                "no trace has the id {id}; it may have expired or been deleted, or check --tenant"
+            )));
         }
         answer => tell(answer?)?,
     };

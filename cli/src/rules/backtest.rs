@@ -106,6 +106,9 @@ async fn evaluate(node: &Node, file: File, (start_ms, end_ms): (i64, i64)) -> Re
     let request = node.post("/admin/v1/rules/backtest").query(&[("language", file.language)]);
     let request = request.query(&[("start_unix_ms", start_ms), ("end_unix_ms", end_ms)]).body(file.text);
     let mut reply = node.send(request).await?;
+    if let Some(warning) = reply.headers().get("x-trine-warning").and_then(|text| text.to_str().ok()) {
+        bar.suspend(|| out::note(format_args!("warning: {warning}")))?;
+    }
     let mut unread = Vec::new();
     while let Some(chunk) = reply.chunk().await.map_err(|error| node.unreachable(&error))? {
         unread.extend_from_slice(&chunk);

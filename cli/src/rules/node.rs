@@ -1,8 +1,9 @@
-//! Requests about rules, silences, targets and deletions to a node.
+//! Requests about rules, silences, targets, usage and deletions to a node.
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
+use serde::de::DeserializeOwned;
 
-use crate::client::Client;
 use crate::client::connection::Connection;
+use crate::client::{Client, block_on};
 use crate::error::Error;
 
 /// A node that is asked for a tenant.
@@ -51,14 +52,27 @@ impl Node {
         }
         let body = reply.text().await.map_err(|error| self.unreachable(&error))?;
         let json: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
-        let text = json["error"].as_str().unwrap_or(body.trim());
+        // The node names the field beside the flag, for users of the REST API.
+        let text = json["error"].as_str().unwrap_or(body.trim()).replace(r#" ("force": true)"#, "");
         Err(Error::Rules(format!("{} answered {status}: {text}", self.client.url)))
     }
 
     /// Sends a request and reads the answer.
-    pub(crate) async fn ask<T: serde::de::DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
+    pub(crate) async fn ask<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
         let reply = self.send(request).await?;
         reply.json().await.map_err(|error| self.unexpected(error))
+    }
+
+    /// Asks a route that release 0.2.0 lacks, and blocks until it answers.
+    pub(crate) fn ask_new_route<T: DeserializeOwned>(
+        &self,
+        command: &str,
+        request: RequestBuilder,
+    ) -> Result<T, Error> {
+        let too_old =
+            || Error::Query(format!("`trine {command}` needs a release after 0.2.0 on the node; check --url"));
+        let answer = block_on(self.find(request))?.ok_or_else(too_old)?;
+        serde_json::from_str(&answer).map_err(|error| self.unexpected(error))
     }
 
     pub(crate) fn unexpected(&self, error: impl std::fmt::Display) -> Error {

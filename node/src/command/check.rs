@@ -30,7 +30,7 @@ const CONFIG_EXAMPLES: &str = "Examples:
   # a node's own file, and the prometheus.yml that it names
   trine check config /etc/trine/trine.toml
 
-Exit status: 0 if everything in the file works with Trine, 1 if the file has an error or a job that Trine cannot \
+The exit status is 1 if the file has an error or a job that Trine cannot \
 run.";
 
 #[derive(Debug, Subcommand)]

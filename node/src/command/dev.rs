@@ -67,7 +67,7 @@ pub(crate) struct DevFlags {
     /// Move old blocks into the folder `bucket` of the data directory, as a cluster does with S3. See `trine admin tier`.
     #[arg(long)]
     pub(crate) tier: bool,
-    /// Directory for the data of the nodes.
+    /// Directory for the nodes' data.
     #[arg(long, default_value = "data")]
     pub(crate) data_dir: PathBuf,
     /// HTTP port of the first node. The others use the ports that follow. With the default port, the first node also listens

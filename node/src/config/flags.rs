@@ -34,7 +34,7 @@ pub(crate) struct NodeFlags {
     /// interfaces. To change those, use --set with a key such as `listen.loki`.
     #[arg(long, value_parser = listen_address)]
     pub(crate) http: Option<SocketAddr>,
-    /// Address for the gRPC traffic between nodes.
+    /// Address for gRPC between nodes.
     #[arg(long, value_parser = listen_address)]
     pub(crate) rpc: Option<SocketAddr>,
     /// Address for the gossip between nodes (UDP).
@@ -43,7 +43,7 @@ pub(crate) struct NodeFlags {
     /// Memory budget in bytes, or with a unit such as 512MiB [default: half of the limit of the cgroup or the machine].
     #[arg(long, value_parser = size::parse)]
     pub(crate) memory_bytes: Option<u64>,
-    /// Any other configuration key, as `section.key=value`. May be repeated.
+    /// Any other configuration key, as `section.key=value`. Repeatable.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
     /// Stop when standard input ends. A process that starts nodes uses this, so that they stop with it.

@@ -260,6 +260,13 @@ const METRICS: &[Metric<Snapshot>] = &[
         |s| seconds(s.scrub.finished_unix_ms),
     ),
     // The loss ledger.
+    Metric::labelled(
+        Counter,
+        "trine_dropped_facts_total",
+        &[("tenant", ""), ("rule", "")],
+        "Samples, exemplars and log lines that a drop rule has dropped on this node.",
+        |s| s.cluster.dropped().into_iter().map(|((tenant, rule), facts)| (vec![tenant, rule], facts as f64)).collect(),
+    ),
     Metric::gauge(
         "trine_ledger_verify_running",
         "1 while a verification of the ledger counts all data of this node, otherwise 0.",
@@ -404,6 +411,18 @@ const METRICS: &[Metric<Snapshot>] = &[
         "Bytes of the replicas that each open operation of the cluster has begun to move. Every node reports all of them.",
         |s| s.operations(|operation| operation.bytes_begun),
     ),
+    Metric::labelled(
+        Gauge,
+        "trine_keep_delay_seconds",
+        &[("tenant", ""), ("rule", "")],
+        "Time by which the slowest shard of each keep rule is behind. Every node reports all rules.",
+        |s| {
+            s.cluster.keep_delays_ms().into_iter().map(|(tenant, rule, ms)| (vec![tenant, rule], seconds(ms))).collect()
+        },
+    ),
+    Metric::counter("trine_keep_gaps_total", "Windows in which a keep rule has left data out.", |s| {
+        s.cluster.keep_gaps_count() as f64
+    }),
     Metric::counter("trine_fetch_resumed_total", "Fetches of a file that continued after an interruption.", |s| {
         s.fetched.resumed as f64
     }),

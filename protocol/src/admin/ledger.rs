@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::tenant::Companion;
+
 /// Account of every fact: received, stored, refused or deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminLedger {
@@ -21,12 +23,17 @@ pub struct AdminLedger {
 pub struct AdminLedgerRow {
     pub tenant: String,
     pub signal: String,
-    /// Facts that clients sent, since the start of each node: `received = acknowledged + rejected + unclear + in_flight`.
+    /// Facts that clients sent, since the start of each node: `received = acknowledged + rejected + dropped + unclear + in_flight`.
     pub received: u64,
     pub acknowledged: u64,
     /// Sum of `rejected_by_reason`.
     pub rejected: u64,
     pub rejected_by_reason: Vec<AdminRejected>,
+    /// Sum of `dropped_by_rule`.
+    #[serde(default)]
+    pub dropped: u64,
+    #[serde(default)]
+    pub dropped_by_rule: Vec<AdminDropped>,
     /// Facts of failed requests. They may be stored. If the client repeats the request, all of them are.
     pub unclear: u64,
     pub in_flight: u64,
@@ -58,6 +65,13 @@ pub struct AdminRejected {
     pub facts: u64,
 }
 
+/// Facts that one drop rule has dropped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminDropped {
+    pub rule: String,
+    pub facts: u64,
+}
+
 /// Facts that clients sent to one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminIntake {
@@ -77,6 +91,8 @@ pub struct AdminIntakeRow {
     pub received: u64,
     pub acknowledged: u64,
     pub rejected: Vec<AdminRejected>,
+    #[serde(default)]
+    pub dropped: Vec<AdminDropped>,
     pub unclear: u64,
     pub in_flight: u64,
 }
@@ -191,9 +207,18 @@ pub struct AdminVerifiedRow {
 impl AdminLedger {
     /// Drops the rows of other tenants.
     pub fn retain(&mut self, tenant: &str) {
-        self.facts.retain(|row| row.tenant == tenant);
-        self.nodes.iter_mut().for_each(|node| node.rows.retain(|row| row.tenant == tenant));
-        self.replicas.iter_mut().for_each(|replica| replica.rows.retain(|row| row.tenant == tenant));
+        self.retain_if(|name| name == tenant);
+    }
+
+    /// Drops the rows of the tables of usage, which the nodes write for every tenant that is queried.
+    pub fn hide_usage(&mut self) {
+        self.retain_if(|name| !name.ends_with(Companion::Usage.suffix()));
+    }
+
+    fn retain_if(&mut self, is_shown: impl Fn(&str) -> bool) {
+        self.facts.retain(|row| is_shown(&row.tenant));
+        self.nodes.iter_mut().for_each(|node| node.rows.retain(|row| is_shown(&row.tenant)));
+        self.replicas.iter_mut().for_each(|replica| replica.rows.retain(|row| is_shown(&row.tenant)));
     }
 }
 

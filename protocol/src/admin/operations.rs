@@ -29,6 +29,8 @@ pub enum OperationKind {
     Restore,
     /// Divides the slots of a shard among it and new shards.
     Split,
+    /// Copies the stored traces that a new keep rule matches. It begins by itself.
+    Keep,
 }
 
 /// Request for an operation, or for its plan.
@@ -218,6 +220,12 @@ pub struct AdminOperation {
     /// Numbers of the shards that a split makes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_shards: Option<Vec<u32>>,
+    /// Tenant and name of the rule whose traces are copied, as `TENANT/NAME`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_rule: Option<String>,
+    /// Share of the stored time that a keep rule has searched, in percent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub done_percent: Option<u32>,
 }
 
 /// Recording rules that are evaluated over a past time.

@@ -7,6 +7,8 @@ use crate::error::{Error, Result};
 
 /// Usual names of a trace id in a log line, the likeliest first.
 pub const TRACE_ID_LABELS: [&str; 5] = ["trace_id", "traceID", "traceId", "traceid", "TraceID"];
+/// A selector that compares this label with the empty text does not count as a read.
+pub(crate) const IGNORE_USAGE: &str = "__ignore_usage__";
 /// The key of a filter without `on`.
 pub(crate) const TRACE_ID: &str = "trace:id";
 

@@ -27,7 +27,7 @@ pub const FRAME_BYTES: usize = 1 << 20;
 pub struct Request {
     #[prost(uint32, tag = "1")]
     pub version: u32,
-    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub ask: Option<Ask>,
 }
 
@@ -51,6 +51,9 @@ pub enum Ask {
     /// Needs feature level 3.
     #[prost(message, tag = "9")]
     Values(ValuesAsk),
+    /// Needs feature level 3.
+    #[prost(message, tag = "10")]
+    Keep(crate::keep::LinesAsk),
 }
 
 /// The distinct values of a key among the entries of `start_ns <= t < end_ns`.

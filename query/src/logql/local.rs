@@ -5,6 +5,7 @@ mod excerpts;
 mod field_filter;
 mod first;
 mod hidden;
+mod keep;
 mod logs;
 mod metadata;
 mod metric;
@@ -23,6 +24,7 @@ use bytes::Bytes;
 use trine_store::shard::ShardView;
 
 pub use self::deletion::{check_deletion, line_test};
+pub use self::keep::{check_kept_lines, kept_lines_fragment};
 use self::reply::Replies;
 use super::fragment::{Ask, Cost, Reply, decode_request};
 use crate::error::Result;
@@ -46,6 +48,7 @@ pub fn run(
         Ask::Volume(ask) => streams::volume(&mut job, ask)?,
         Ask::Patterns(ask) => patterns::run(&mut job, ask)?,
         Ask::Values(ask) => values::run(&mut job, ask)?,
+        Ask::Keep(ask) => return keep::run(ask, tenant, shards, limits, sink),
         Ask::Tail(ask) => tail::run(&mut job, ask)?,
     }
     let cost = job.cost;

@@ -1,4 +1,5 @@
 //! What happens to a line: stages compiled once a fragment, run once a line, with buffers that are reused.
+mod incoming;
 mod ip;
 mod json;
 mod label_filter;
@@ -21,6 +22,7 @@ use regex::Regex;
 use trine_store::index::MatchOp;
 use trine_store::re2;
 
+pub(crate) use self::incoming::{LineBuffers, LineStages};
 use self::json::JsonPath;
 pub(super) use self::label_filter::Filter;
 pub(super) use self::labels::EntryLabels;

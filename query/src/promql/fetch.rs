@@ -137,6 +137,7 @@ pub(super) async fn stream(
         match item? {
             Item::Frame(bytes) => take(bytes)?,
             Item::ShardDone(answer) => completeness.add(answer),
+            Item::Note(text) => completeness.note(text),
         }
     }
     Ok(completeness)

@@ -15,6 +15,7 @@ use super::functions::range::{RangeFn, Windows};
 use super::{SAMPLES_MAX, parser};
 use crate::error::{Error, Result};
 
+pub(crate) use info::info_names;
 pub(super) use select::{SelectKind, SelectPlan};
 
 /// Times at which an expression is evaluated.
@@ -206,6 +207,15 @@ pub fn reach_ms(query: &str, lookback_ms: i64) -> Result<i64> {
     let plan = plan(&parser::parse(query)?, &request, &|_| true)?;
     let selects = plan.selects.iter().chain(plan.infos.iter().map(|info| &info.select));
     Ok(selects.map(|select| select.windows.span_ms().0.saturating_neg()).max().unwrap_or(0).max(0))
+}
+
+/// First and last time of the samples that a query reads for a range of evaluations, in ms.
+pub fn read_range_ms(query: &str, (start_ms, end_ms): (i64, i64), lookback_ms: i64) -> Result<(i64, i64)> {
+    let step_ms = end_ms.saturating_sub(start_ms);
+    let request = Request { start_ms, end_ms, step_ms, lookback_ms, samples_max: SAMPLES_MAX };
+    let plan = plan(&parser::parse(query)?, &request, &|_| true)?;
+    let spans = plan.selects.iter().map(|select| select.windows.span_ms());
+    Ok(spans.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).unwrap_or((start_ms, end_ms)))
 }
 
 /// The shortest window of any selector, in ms. That of a plain selector is the lookback.

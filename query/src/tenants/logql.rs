@@ -24,6 +24,7 @@ pub(super) fn narrowed(payload: &Bytes, tenant: &str) -> Result<Option<(Bytes, T
         Ask::Stats(ask) => selector(&mut ask.selector, tenant)?,
         Ask::Volume(ask) => selector(&mut ask.selector, tenant)?,
         Ask::Patterns(ask) => selector(&mut ask.selector, tenant)?,
+        Ask::Keep(_) => return Err(Error::Unsupported { what: "a copy of several tenants".to_owned() }),
         Ask::Values(_) => return Err(Error::Unsupported { what: "a filter of several tenants".to_owned() }),
         Ask::Tail(_) => return Err(Error::Unsupported { what: "a tail of several tenants".to_owned() }),
     };

@@ -21,6 +21,7 @@ pub(super) fn narrowed(payload: &Bytes, tenant: &str) -> Result<Option<(Bytes, L
     let mut texts = Texts::Others;
     let mut groups = Vec::new();
     let is_meant = match &mut ask {
+        Ask::Keep(_) => return Err(crate::Error::Unsupported { what: "a copy of several tenants".to_owned() }),
         Ask::Values(_) => return Err(crate::Error::Unsupported { what: "a filter of several tenants".to_owned() }),
         Ask::Trace(_) => true,
         Ask::Search(ask) => query(&mut ask.query, tenant, &mut groups)?,

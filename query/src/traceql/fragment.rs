@@ -11,7 +11,7 @@ pub(crate) const VERSION: u32 = 1;
 pub(crate) struct Request {
     #[prost(uint32, tag = "1")]
     pub(crate) version: u32,
-    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub(crate) ask: Option<Ask>,
 }
 
@@ -33,6 +33,9 @@ pub(crate) enum Ask {
     /// Needs feature level 3.
     #[prost(message, tag = "8")]
     Values(Values),
+    /// Needs feature level 3.
+    #[prost(message, tag = "9")]
+    Keep(crate::keep::TracesAsk),
 }
 
 /// The distinct values of a field among the spans that a search selects.

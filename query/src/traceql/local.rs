@@ -1,6 +1,7 @@
 //! Runs a fragment over the shards of one node.
 mod chunks;
 mod frames;
+mod keep;
 mod search;
 mod series;
 mod tags;
@@ -51,6 +52,7 @@ pub(crate) fn run(
             };
             search::search(&tags.candidates(), Some(tags), ask.bounds, shards, &mut frames)?;
         }
+        Ask::Keep(ask) => return keep::run(&ask, shards, limits, sink),
         Ask::Series(ask) => series::series(&ask, shards, &mut frames)?,
         Ask::Values(ask) => values::values(&ask, shards, &mut frames)?,
         Ask::Tags(ask) => tags::names(&ask, shards, &mut frames)?,

@@ -8,6 +8,7 @@ use super::histogram::{Histogram, NATIVE_BUCKETS_MAX};
 use super::numbers::{float, put_float, put_times, times};
 use super::settings::{Feature, Settings};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::index::{Matcher, matches_labels};
 use crate::model::Labels;
 
 /// Canonical labels of the series that counts what is over the bound.
@@ -254,6 +255,17 @@ impl SeriesTable {
             }
         }
         self.sum_cost(new);
+    }
+
+    /// Ends the rows whose metrics all satisfy the matchers.
+    pub(super) fn delete(&mut self, settings: &Settings, matchers: &[Matcher]) {
+        let (of_name, others): (Vec<_>, Vec<_>) = matchers.iter().cloned().partition(|m| m.name == "__name__");
+        for (family, rows) in Family::ALL.into_iter().zip(&mut self.families) {
+            if family.metrics(settings).all(|(name, _)| of_name.iter().all(|m| m.matches(name))) {
+                rows.retain(|key, _| !matches_labels(key, &others));
+            }
+        }
+        self.sum_cost(settings);
     }
 
     /// Ends rows until the others fit into `bytes_max`, those that were silent longest first.

@@ -221,3 +221,9 @@ impl Samples {
         lines
     }
 }
+
+#[test]
+fn the_settings_of_all_tenants_leave_companions_out() {
+    let all = SettingsByTenant::from([(Arc::from(ALL_TENANTS), Arc::new(settings(&[])))]);
+    assert!(settings_for(&all, "a").is_some() && settings_for(&all, "a~kept").is_none());
+}

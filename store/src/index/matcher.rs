@@ -104,7 +104,7 @@ impl Matcher {
     }
 
     /// What every value that matches begins with.
-    pub(crate) fn prefix(&self) -> &str {
+    pub fn prefix(&self) -> &str {
         match (self.op, &self.pattern) {
             (MatchOp::Regex, Some(pattern)) => pattern.prefix(),
             _ => "",

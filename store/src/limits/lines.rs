@@ -6,8 +6,9 @@ use super::traces::DeleteTraces;
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::level::Level;
 use crate::model::Signal;
+use crate::model::tenant::Companion;
 
-/// The lines of one tenant that a log query finds within a time range, or some of its traces.
+/// The lines of one tenant that a log query finds within a time range, or some of its traces, and their kept copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteLines {
     /// Names the request in all its steps.
@@ -23,6 +24,11 @@ pub struct DeleteLines {
 impl DeleteLines {
     pub fn signal(&self) -> Signal {
         if DeleteTraces::is_text(&self.query) { Signal::Traces } else { Signal::Logs }
+    }
+
+    /// Whether rows of this tenant or companion may be deleted.
+    pub(crate) fn concerns(&self, tenant: &str) -> bool {
+        *self.tenant == *tenant || Companion::split(tenant) == Some((&*self.tenant, Companion::Kept))
     }
 
     /// Whether a row of this time may be deleted. For traces the range only chooses blocks.

@@ -6,6 +6,7 @@ use super::{decode_matchers, encode_matchers};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::index::Matcher;
 use crate::model::Labels;
+use crate::model::tenant::is_companion;
 
 /// The retention of the streams that satisfy all matchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +24,7 @@ pub type StreamRules = Arc<[StreamAge]>;
 pub struct StreamAges {
     /// Unix ms. It never goes back while there are rules.
     pub now_ms: u64,
-    /// By tenant. The empty name stands for all tenants that are not named.
+    /// By tenant. The empty name stands for all tenants that are not named, but not for companions.
     pub rules: Arc<BTreeMap<Box<str>, StreamRules>>,
 }
 
@@ -38,7 +39,7 @@ pub struct AgesChange {
 impl StreamAges {
     /// The rules of a tenant that may have expired lines from `first_ns` on. `None` if there are no such lines.
     pub fn of(&self, tenant: &str, first_ns: i64) -> Option<StreamCutoffs> {
-        let rules = self.rules.get(tenant).or_else(|| self.rules.get(""))?;
+        let rules = self.rules.get(tenant).or_else(|| self.rules.get("").filter(|_| !is_companion(tenant)))?;
         let mut cutoffs = StreamCutoffs { now_ms: self.now_ms, rules: rules.clone(), greatest_ns: i64::MIN };
         cutoffs.greatest_ns = rules.iter().map(|rule| cutoffs.at(rule)).max()?;
         (first_ns < cutoffs.greatest_ns).then_some(cutoffs)

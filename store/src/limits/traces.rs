@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 
+use crate::model::tenant::Companion;
+
 /// Begins the text. No LogQL query begins like this.
 const PREFIX: &str = "traces ";
 /// Stands for the hash in a request without a query.
@@ -61,11 +63,13 @@ pub type TraceIds = Arc<HashSet<[u8; 16]>>;
 pub struct HiddenTraces(Option<Arc<BTreeMap<Box<str>, TraceIds>>>);
 
 impl HiddenTraces {
-    /// Adds the traces of a request's query, if it lists any.
+    /// Adds the traces of a request's query, if it lists any, and their kept copies.
     pub(crate) fn add(&mut self, tenant: &str, query: &str) {
         if let Some(traces) = DeleteTraces::parse(query) {
             let tenants = Arc::make_mut(self.0.get_or_insert_default());
-            Arc::make_mut(tenants.entry(tenant.into()).or_default()).extend(traces.ids);
+            for name in [tenant, Companion::Kept.of(tenant).as_str()] {
+                Arc::make_mut(tenants.entry(name.into()).or_default()).extend(traces.ids.iter().copied());
+            }
         }
     }
 

@@ -217,6 +217,11 @@ impl Block {
         self.footer.sections.iter().map(|s| (s.tenant.as_str(), s.rows))
     }
 
+    /// Tenants with the bytes of their sections, as the footer says.
+    pub fn tenant_bytes(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.footer.sections.iter().map(|s| (s.tenant.as_str(), s.len))
+    }
+
     /// Tenants with the least and greatest time of their rows, as the footer says.
     pub fn tenant_times(&self) -> impl Iterator<Item = (&str, i64, i64)> {
         self.footer.sections.iter().map(|s| (s.tenant.as_str(), s.min_ns, s.max_ns))

@@ -92,7 +92,7 @@ impl<'r> Judge<'r> {
         let cutoffs = removal.ages.of(tenant, i64::MIN);
         let mut streams = HashMap::new();
         for (block, source) in sources {
-            let concerns = |d: &Deletion| *d.delete.tenant == *tenant && d.blocks.iter().any(|name| name == block);
+            let concerns = |d: &Deletion| d.delete.concerns(tenant) && d.blocks.iter().any(|name| name == block);
             let concerned: Vec<_> = removal.deletions.iter().enumerate().filter(|(_, d)| concerns(d)).collect();
             if concerned.is_empty() && cutoffs.is_none() {
                 continue;

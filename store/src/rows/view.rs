@@ -85,7 +85,7 @@ impl RowsView {
 
     /// The open requests to delete rows of this signal and a tenant.
     pub fn tombstones<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a LineTombstone> {
-        self.hidden.tombstones.iter().filter(move |t| *t.delete.tenant == *tenant && t.delete.signal() == self.signal)
+        self.hidden.tombstones.iter().filter(move |t| t.delete.concerns(tenant) && t.delete.signal() == self.signal)
     }
 
     /// Tenants with rows, sorted. Those of a block in quarantine are not known.

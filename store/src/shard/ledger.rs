@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::{CompactedFacts, PartOutcome, SealedFacts};
-use crate::model::{Signal, TENANT_BYTES_MAX};
+use crate::model::{STORED_TENANT_BYTES_MAX, Signal};
 use crate::shard::OpenBlocks;
 
 /// Counts of one tenant and signal. A fact is a sample of any kind, a log entry, or a span.
@@ -242,7 +242,7 @@ impl Ledger {
             let position = r.position();
             let tenant = r.str("ledger tenant")?;
             let signals = r.u8("ledger signals")?;
-            let is_known = tenant.len() <= TENANT_BYTES_MAX && signals >> Signal::ALL.len() == 0;
+            let is_known = tenant.len() <= STORED_TENANT_BYTES_MAX && signals >> Signal::ALL.len() == 0;
             if !is_known || ledger.tenants.len() > Self::TENANTS_MAX {
                 return Err(Error::Invalid { what: "ledger row", at: position });
             }

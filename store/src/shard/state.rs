@@ -356,6 +356,7 @@ impl ShardState {
         if !self.limits.remember(delete.id) {
             return Applied::Limited;
         }
+        self.generator.delete(&delete);
         self.limits.tombstones.push(Arc::new(Tombstone { index, delete }));
         let job = self.freeze(SealReason::Requested);
         self.limit_views();

@@ -179,6 +179,11 @@ impl Block {
         self.tenant(tenant)?.map_or(Ok(()), |index| index.slots(&mut see))
     }
 
+    /// Tenants with the bytes of their sections, as the footer says.
+    pub fn tenant_bytes(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.tenants.iter().map(|(tenant, entry)| (&**tenant, entry.len))
+    }
+
     /// Tenants with the least and greatest time of their samples, as the footer says; none for those without samples.
     pub fn tenant_times(&self) -> impl Iterator<Item = (&str, i64, i64)> {
         let with_facts = self.tenants.iter().filter(|(_, entry)| entry.facts > 0);

@@ -57,7 +57,7 @@ pub(super) async fn open_meta(
     }
     let state = machine.watch();
     let (spreads, demotions) = (machine.watch_spreads(), machine.watch_demotions());
-    let meta = MetaGroup { group, machine, state, spreads, demotions };
+    let meta = MetaGroup { group, machine, state, spreads, demotions, drops: Default::default() };
     context.multi.set(multi).map_err(|_| Error::StartedTwice { what: "raft" })?;
     context.meta.set(meta).map_err(|_| Error::StartedTwice { what: "the metadata group" })
 }

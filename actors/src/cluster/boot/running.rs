@@ -104,6 +104,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(snapshots::expire(context.clone())),
         tokio::spawn(crate::cluster::wiper::run(context.clone(), log.clone())),
         tokio::spawn(services.clone().generate()),
+        tokio::spawn(services.copier.clone().run(services.expiry.clone())),
         tokio::spawn(services.forwarder.clone().run()),
         tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),
     ];

@@ -124,6 +124,10 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
             R::TenantRulesFull { tenant: text("t"), bytes_max: 9 },
             r#"the rule groups of tenant "t" may have 9 bytes; delete some of them first"#,
         ),
+        (
+            R::WipesFull,
+            "too many deletions of traces wait for nodes to erase them; start or remove the nodes that are down, and see the logs of the others",
+        ),
         (R::UnknownLineDelete, "could not find delete request with given id"),
         (R::LineDeleteProcessed, "the delete request is processed, and its lines are gone; it cannot be cancelled"),
         (
@@ -140,6 +144,11 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
             "a tenant may save 5 views with 9 bytes in all; delete some of them first",
         ),
         (R::ViewsFull { bytes_max: 9 }, "the saved views of all tenants may have 9 bytes; delete some of them first"),
+        (R::SavingsRule { reason: text("too long") }, "the rule is refused: too long"),
+        (
+            R::SavingsFull { bytes_max: 9 },
+            "the keep rules and drop rules of all tenants may have 9 bytes; remove some of them first",
+        ),
         (R::TokenExists { name: text("a") }, r#"there is a token "a" already; rotate it, or revoke it first"#),
         (
             R::ManyValues { name: text("a"), values_max: 4 },

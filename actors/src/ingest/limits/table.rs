@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use trine_store::model::Signal;
+use trine_store::model::tenant::is_companion;
 
 use super::bucket::Rate;
 use crate::meta::{LogSettings, Row, Setting, SettingsRows};
@@ -114,8 +115,9 @@ impl LimitsTable {
         self
     }
 
+    /// A companion has no limits: its facts have passed those of its owner.
     pub(super) fn of(&self, tenant: &str) -> Option<&Arc<TenantLimits>> {
-        self.tenants.get(tenant).unwrap_or(&self.others).as_ref()
+        self.tenants.get(tenant).unwrap_or(&self.others).as_ref().filter(|_| !is_companion(tenant))
     }
 
     /// Whether no tenant has any limit.
@@ -147,6 +149,7 @@ mod tests {
         assert_eq!((rate("a"), rate("b")), (None, Some(Rate { per_second: 20, burst: 20 })));
         let streams = |tenant: &str| table.of(tenant).unwrap().series(Signal::Logs).0;
         assert_eq!((streams("other"), streams("a"), streams("b")), (7, 7, 0));
+        assert!(table.of("b~kept").is_none() && table.of("other~usage").is_none());
         let table = table.with_trail_in("own");
         let own = table.of("own").unwrap();
         assert_eq!((own.series(Signal::Logs).0, own.get(Setting::MetricsRate)), (0, 1000));

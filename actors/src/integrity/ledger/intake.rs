@@ -1,12 +1,13 @@
 //! Counts of the facts that clients sent to this node, since the node started. A fact that is refused is in no log,
 //! so these counts are of one node and one uptime.
 //!
-//! At any time `received = acknowledged + rejected + unclear + in flight`.
+//! At any time `received = acknowledged + rejected + dropped + unclear + in flight`.
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use trine_query::drop_rules::Dropped;
 use trine_store::model::Signal;
 use trine_store::part::PartHead;
 use trine_store::shard::{Ledger, PartOutcome};
@@ -19,6 +20,9 @@ const CONFLICT: &str = "conflict";
 const SERIES_LIMIT: &str = "series_limit";
 /// A fact before its shard's cut-off.
 const TOO_OLD: &str = "too_old";
+/// Most names of drop rules in a row. Later ones share one name.
+const RULES_MAX: usize = 1024;
+const OTHER_RULES: &str = "(others)";
 
 type Key = (Box<str>, Signal);
 
@@ -30,6 +34,7 @@ struct Row {
     unclear: u64,
     in_flight: u64,
     rejected: BTreeMap<&'static str, u64>,
+    dropped: BTreeMap<String, u64>,
 }
 
 /// Counts by tenant and signal. One lock a request, never one a fact.
@@ -59,6 +64,20 @@ impl Intake {
                 *row.rejected.entry(reason).or_default() += facts;
             });
         }
+    }
+
+    /// Counts facts that came and that rules have dropped.
+    pub fn count_dropped(&self, tenant: &str, signal: Signal, dropped: &Dropped) {
+        if dropped.by_rule.is_empty() {
+            return;
+        }
+        self.change(tenant, signal, |row| {
+            for (rule, facts) in &dropped.by_rule {
+                let has_room = row.dropped.len() < RULES_MAX || row.dropped.contains_key(rule);
+                *row.dropped.entry(if has_room { rule.clone() } else { OTHER_RULES.to_owned() }).or_default() += facts;
+                row.received += facts;
+            }
+        });
     }
 
     /// Counts the facts of parts as on their way to their shards. They are unclear if the result is dropped without an
@@ -95,6 +114,7 @@ impl Intake {
             acknowledged: row.acknowledged,
             unclear: row.unclear,
             in_flight: row.in_flight,
+            dropped: row.dropped.iter().map(|(rule, facts)| Rejected { reason: rule.clone(), facts: *facts }).collect(),
             rejected: row
                 .rejected
                 .iter()

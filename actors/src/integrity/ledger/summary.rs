@@ -16,7 +16,7 @@ pub type Answers = Vec<(String, Result<LedgerReply, PeerError>)>;
 /// Figures by tenant and name of the signal.
 pub type ByTenant<T> = BTreeMap<(String, &'static str), T>;
 
-const RECEIVED: &str = "received = acknowledged + rejected + unclear + in flight";
+const RECEIVED: &str = "received = acknowledged + rejected + dropped + unclear + in flight";
 
 /// Facts of one tenant and signal in the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -176,10 +176,15 @@ fn add_intake(sum: &mut IntakeRow, came: &IntakeRow) {
     sum.acknowledged += came.acknowledged;
     sum.unclear += came.unclear;
     sum.in_flight += came.in_flight;
-    for Rejected { reason, facts } in &came.rejected {
-        match sum.rejected.iter_mut().find(|known| known.reason == *reason) {
+    add_reasons(&mut sum.rejected, &came.rejected);
+    add_reasons(&mut sum.dropped, &came.dropped);
+}
+
+fn add_reasons(sum: &mut Vec<Rejected>, came: &[Rejected]) {
+    for Rejected { reason, facts } in came {
+        match sum.iter_mut().find(|known| known.reason == *reason) {
             Some(known) => known.facts += facts,
-            None => sum.rejected.push(Rejected { reason: reason.clone(), facts: *facts }),
+            None => sum.push(Rejected { reason: reason.clone(), facts: *facts }),
         }
     }
 }
@@ -218,8 +223,8 @@ fn recounted(recounts: &[&Recount]) -> ByTenant<Recounted> {
 }
 
 fn unbalanced_intake(node: &str, row: &IntakeRow) -> Option<Imbalance> {
-    let rejected: u64 = row.rejected.iter().map(|r| r.facts).sum();
-    let counted = row.acknowledged + rejected + row.unclear + row.in_flight;
+    let left_out: u64 = row.rejected.iter().chain(&row.dropped).map(|r| r.facts).sum();
+    let counted = row.acknowledged + left_out + row.unclear + row.in_flight;
     (counted != row.received).then(|| Imbalance {
         shard: None,
         node: node.to_owned(),

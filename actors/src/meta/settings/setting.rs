@@ -172,6 +172,8 @@ pub enum Setting {
     QueryAcrossSignals,
     /// Whether nodes serve the Model Context Protocol.
     McpEnabled,
+    /// Retention of kept traces and their log lines, in ms; 0 keeps them for ever.
+    RetentionKept,
 }
 
 /// Values that a setting takes.
@@ -219,7 +221,7 @@ fn parse_hours(text: &str) -> Option<u64> {
 /// Refusal of a setting or its value, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    #[error("there is no setting {name:?}{} The settings are {}, those below metrics_generator, remote_write and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
+    #[error("there is no setting {name:?}{} The settings are {}, retention.kept, those below metrics_generator, remote_write and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
     Unknown { name: String },
     #[error("name at least one setting, such as retention.logs=14d")]
     Nothing,
@@ -276,8 +278,13 @@ impl Setting {
     ];
 
     /// A table has these only after a change.
-    pub const FEATURES: [Self; 4] =
-        [Self::RemoteWriteEnabled, Self::RemoteWriteDelay, Self::QueryAcrossSignals, Self::McpEnabled];
+    pub const FEATURES: [Self; 5] = [
+        Self::RemoteWriteEnabled,
+        Self::RemoteWriteDelay,
+        Self::QueryAcrossSignals,
+        Self::McpEnabled,
+        Self::RetentionKept,
+    ];
 
     /// Whether nodes of 0.2.0 cannot read a change of the setting.
     pub(crate) fn needs_third_level(self) -> bool {
@@ -300,6 +307,7 @@ impl Setting {
             Self::RetentionMetrics => ("retention.metrics", Form::Age, 0),
             Self::RetentionLogs => ("retention.logs", Form::Age, 0),
             Self::RetentionTraces => ("retention.traces", Form::Age, 0),
+            Self::RetentionKept => ("retention.kept", Form::Age, 180 * DAY_MS),
             Self::ReplicationFactor => ("replication_factor", Form::Copies, 3),
             Self::RetentionDelay => ("retention.delay", Form::Time(0, 30 * DAY_MS), HOUR_MS),
             Self::BalanceMode => ("balance.mode", Form::Word(&["off", "repair", "full"]), 2),
@@ -359,7 +367,7 @@ impl Setting {
     pub(super) fn check_tenant(self, is_of_tenant: bool) -> Result<(), SettingError> {
         let is_generator = Self::GENERATOR.contains(&self) && self != Self::GeneratorInterval;
         let is_limit = Self::limits().any(|limit| limit == self);
-        let is_refused = is_of_tenant && !Self::AGES.contains(&self) && !is_limit && !is_generator;
+        let is_refused = is_of_tenant && self.row().1 != Form::Age && !is_limit && !is_generator;
         if is_refused { Err(SettingError::NotOfTenants { setting: self }) } else { Ok(()) }
     }
 

@@ -57,6 +57,9 @@ impl SettingsRows {
 
     /// Retention of the facts that a tenant keeps longest, in ms. `setting` is one of [`Setting::AGES`].
     pub fn longest_age_ms(&self, tenant: Option<&str>, setting: Setting) -> u64 {
+        if let Some(age_ms) = tenant.and_then(|name| self.companion_age_ms(name, setting)) {
+            return age_ms;
+        }
         let document = self.stream_document(tenant).filter(|_| setting == Setting::RetentionLogs);
         let rules: Vec<Written> = document.and_then(|json| from_json(json).ok()).unwrap_or_default();
         let of_rules = rules.iter().filter_map(|rule| rule.kept_ms().ok());

@@ -127,3 +127,20 @@ fn refusals_name_what_is_wrong_with_a_change() {
         assert!(refusal.contains(part), "{refusal}");
     }
 }
+
+#[test]
+fn companions_have_a_retention_of_their_own() {
+    let mut state = state();
+    change(&mut state, Some("a"), &[("retention.kept", "400d")], 1);
+    change(&mut state, Some("b"), &[("retention.kept", "10d")], 1);
+    change(&mut state, None, &[("retention.kept", "20d")], 1);
+    let days =
+        |state: &MetaState| ["a", "a~kept", "b~kept", "long~kept", "long~usage"].map(|name| logs_days(state, name));
+    assert_eq!(days(&state), [30, 400, 180, 180, 90], "a shorter retention waits");
+    for change in [2, 3] {
+        state.apply(Command::EnforceSettings { change });
+    }
+    assert_eq!(days(&state), [30, 400, 10, 20, 90]);
+    let cutoffs = table(&state).rows.ages().cutoffs(trine_store::model::Signal::Traces, 20 * DAY_MS);
+    assert_eq!((cutoffs.of("new~kept"), cutoffs.of("a~kept"), cutoffs.of("new")), (0, i64::MIN, i64::MIN));
+}

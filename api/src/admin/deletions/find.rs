@@ -8,8 +8,9 @@ use trine_query::promql;
 use trine_query::scatter::QueryContext;
 use trine_store::index::Matcher;
 use trine_store::model::Signal;
+use trine_store::model::tenant::Companion;
 
-use super::traces;
+use super::traces::{self, Both, Matches};
 use crate::backend::FoundTraces;
 use crate::error::ApiError;
 use crate::loki::delete::without_audit_trail;
@@ -55,11 +56,15 @@ fn bad(text: impl Into<String>) -> ApiError {
 
 pub(super) async fn find(call: &Call, new: &NewDeletion) -> Result<Found, ApiError> {
     let ctx = QueryContext { no_cache: true, ..call.api.query_context(&call.tenant, None, true) };
+    let has_kept = call.api.savings().of(&call.tenant).is_some_and(|savings| savings.has_kept);
+    let kept = has_kept.then(|| QueryContext { tenant: Companion::Kept.of(&call.tenant).into(), ..ctx.clone() });
+    let both = [Some(&ctx), kept.as_ref()];
     let mut found = match new.signal.as_str() {
+        "metrics" if new.expired => return Err(bad("--expired applies only to logs and traces")),
         "metrics" => series(call, &ctx, new).await?,
-        "logs" => lines(call, &ctx, new).await?,
-        "traces" if new.trace_ids.is_empty() => traces_by_query(call, &ctx, new).await?,
-        "traces" => traces_by_id(call, &ctx, new).await?,
+        "logs" => lines(call, both, new).await?,
+        "traces" if new.trace_ids.is_empty() => traces_by_query(call, both, new).await?,
+        "traces" => traces_by_id(call, both, new).await?,
         _ => return Err(bad("the signal must be metrics, logs or traces")),
     };
     found.receipt.signal = new.signal.clone();
@@ -92,7 +97,8 @@ fn in_ns((start_ms, end_ms): (i64, i64)) -> (i64, i64) {
 }
 
 async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
-    let matchers = promql::parse_selector(query_of(new)?)?;
+    let matchers = promql::parse_selector(query_of(new)?)
+        .map_err(|error| bad(format!(r#"{error}; an example is orders_total{{user="ada"}}"#)))?;
     refuse_in(&matchers, "a deletion")?;
     let range_ms = range_ms(new, TIME_MS_MAX)?;
     if !call.api.config().admin_api {
@@ -105,9 +111,9 @@ async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Fo
     Ok(Found { target: Target::Series { matchers, range_ms }, receipt })
 }
 
-async fn lines(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
+async fn lines(call: &Call, [own, kept]: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
     let query = query_of(new)?;
-    check_deletion(query)?;
+    check_deletion(query).map_err(|error| bad(format!(r#"{error}; an example is {{app="shop"}} |= "password""#)))?;
     let query = if *call.tenant == *TENANT_OWN { without_audit_trail(query)? } else { query.to_owned() };
     let (start_ms, end_ms) = range_ms(new, call.api.now_ms())?;
     let range_ns = in_ns((start_ms, end_ms));
@@ -116,36 +122,55 @@ async fn lines(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Fou
     let count =
         format!("sum(count_over_time({log} | drop __error__, __error_details__ [{}ms]))", end_ms - start_ms + 1);
     let count = LogInstant { query: count, time_ns: range_ns.1, limit: 1, direction: Direction::Backward };
-    let LogValue::Vector(sums) = logql::instant(&call.scatter(), ctx, &count).await?.value else {
-        return Err(ApiError::Internal("the count of lines is no vector".to_owned()));
-    };
-    let lines = sums.first().map_or(0, |sum| sum.value as u64);
+    let (lines, kept_copies) = (sum(call, own, &count).await?, sum(call, kept, &count).await?);
     let amount = Amount { lines: Some(lines), ..Amount::default() };
-    let receipt = Receipt { amount, needs_force: lines > LINES_UNFORCED_MAX, ..Receipt::default() };
+    let needs_force = lines.max(kept_copies) > LINES_UNFORCED_MAX;
+    let receipt = Receipt { amount, kept_copies, needs_force, ..Receipt::default() };
     Ok(Found { target: Target::Lines { query, range_ns }, receipt })
 }
 
-async fn traces_by_query(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
-    let mut found = traces::search(call, ctx, query_of(new)?, in_ns(range_ms(new, TIME_MS_MAX)?)).await?;
-    let needs_force = found.ids.len() > TRACES_UNFORCED_MAX;
-    // Only a real deletion needs the times of all spans.
-    if !new.dry_run && (new.force || !needs_force) {
-        found = traces::look_up(call, ctx, found.ids).await?;
-    }
-    Ok(Found { receipt: Receipt { needs_force, ..receipt_of(&found) }, target: Target::Traces(found) })
+async fn sum(call: &Call, ctx: Option<&QueryContext>, count: &LogInstant) -> Result<u64, ApiError> {
+    let Some(ctx) = ctx else { return Ok(0) };
+    let LogValue::Vector(sums) = logql::instant(&call.scatter(), ctx, count).await?.value else {
+        return Err(ApiError::Internal("the count of lines is no vector".to_owned()));
+    };
+    Ok(sums.first().map_or(0, |sum| sum.value as u64))
 }
 
-async fn traces_by_id(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
+async fn traces_by_query(call: &Call, both: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
+    let range_ns = in_ns(range_ms(new, TIME_MS_MAX)?);
+    let mut matches = traces::search(call, both, query_of(new)?, range_ns).await?;
+    let has_more = matches.cut(new.in_parts)?;
+    let needs_force = matches.spans.len() > TRACES_UNFORCED_MAX;
+    // Only a real deletion needs the times of all spans.
+    if !new.dry_run && (new.force || !needs_force) {
+        matches = traces::look_up(call, both, &matches.ids()).await?;
+    }
+    // No search finds expired spans, so the last part rewrites all blocks of the range.
+    if !has_more || matches.spans.is_empty() {
+        matches.widen(range_ns);
+    }
+    Ok(found_of(&matches, Receipt { needs_force, has_more, ..Receipt::default() }))
+}
+
+async fn traces_by_id(call: &Call, both: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
     if new.query.is_some() || new.start_ms.is_some() || new.end_ms.is_some() {
         return Err(bad("trace ids name whole traces; leave out the query, the start and the end"));
     }
     let ids = traces::parse_ids(&new.trace_ids)?;
-    let found = traces::look_up(call, ctx, ids.clone()).await?;
-    let unknown_trace_ids = ids.difference(&found.ids).map(hex::encode).collect();
-    Ok(Found { receipt: Receipt { unknown_trace_ids, ..receipt_of(&found) }, target: Target::Traces(found) })
+    let mut matches = traces::look_up(call, both, &ids).await?;
+    if new.expired {
+        matches.widen(in_ns((0, TIME_MS_MAX)));
+    }
+    let unknown_trace_ids = ids.difference(&matches.ids()).map(hex::encode).collect();
+    Ok(found_of(&matches, Receipt { unknown_trace_ids, ..Receipt::default() }))
 }
 
-fn receipt_of(found: &FoundTraces) -> Receipt {
-    let trace_ids = found.ids.iter().map(hex::encode).collect();
-    Receipt { amount: Amount::of_traces(found.ids.len(), found.spans), trace_ids, ..Receipt::default() }
+fn found_of(matches: &Matches, rest: Receipt) -> Found {
+    let spans: u64 = matches.spans.values().map(|&[own, kept]| own.max(kept)).sum();
+    let kept_copies: u64 = matches.spans.values().map(|&[_, kept]| kept).sum();
+    let ids = matches.ids();
+    let (amount, trace_ids) = (Amount::of_traces(ids.len(), spans), ids.iter().map(hex::encode).collect());
+    let target = Target::Traces(FoundTraces { ids, spans, range_ns: matches.range_ns });
+    Found { target, receipt: Receipt { amount, kept_copies, trace_ids, ..rest } }
 }

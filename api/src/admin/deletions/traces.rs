@@ -1,12 +1,11 @@
-//! Resolves the query or the ids of a deletion to stored traces.
-use std::collections::BTreeSet;
+//! Resolves the query or the ids of a deletion to the traces of a tenant and of its kept companion.
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use trine_query::scatter::QueryContext;
 use trine_query::traceql::{self, SearchQuery, SearchRequest};
 use trine_store::limits::DeleteTraces;
 
-use crate::backend::FoundTraces;
 use crate::error::ApiError;
 use crate::request::call::Call;
 use crate::tempo::trace_id_of;
@@ -29,39 +28,81 @@ pub(super) fn parse_ids(texts: &[String]) -> Result<BTreeSet<[u8; 16]>, ApiError
     texts.iter().enumerate().map(parse).collect()
 }
 
-/// Finds all traces that match, or fails. The result has the range of the search.
+/// The contexts of a tenant, and of its companion if it has ever kept a trace.
+pub(super) type Both<'a> = [Option<&'a QueryContext>; 2];
+
+/// The traces that a deletion matches.
+pub(super) struct Matches {
+    /// The spans of each trace in the tenant and in its companion.
+    pub(super) spans: BTreeMap<[u8; 16], [u64; 2]>,
+    /// Times of the blocks to rewrite.
+    pub(super) range_ns: (i64, i64),
+}
+
+impl Matches {
+    fn new() -> Self {
+        Self { spans: BTreeMap::new(), range_ns: (i64::MAX, i64::MIN) }
+    }
+
+    pub(super) fn ids(&self) -> BTreeSet<[u8; 16]> {
+        self.spans.keys().copied().collect()
+    }
+
+    pub(super) fn widen(&mut self, (first_ns, last_ns): (i64, i64)) {
+        self.range_ns = (self.range_ns.0.min(first_ns), self.range_ns.1.max(last_ns));
+    }
+
+    /// Keeps as many traces as a request holds, and returns whether there were more.
+    pub(super) fn cut(&mut self, in_parts: bool) -> Result<bool, ApiError> {
+        let Some(end) = self.spans.keys().nth(IDS_MAX).copied() else { return Ok(false) };
+        if !in_parts {
+            return Err(ApiError::Limit(format!(
+                "the query matches more than {IDS_MAX} traces, which is the max of one request, so nothing was deleted; \
+                 use `trine delete`, or send \"in_parts\": true until \"has_more\" is false"
+            )));
+        }
+        self.spans.retain(|id, _| *id < end);
+        Ok(true)
+    }
+}
+
+/// Finds all traces that match, or more than a request holds.
 pub(super) async fn search(
     call: &Call,
-    ctx: &QueryContext,
+    both: Both<'_>,
     query: &str,
     range_ns: (i64, i64),
-) -> Result<FoundTraces, ApiError> {
+) -> Result<Matches, ApiError> {
     traceql::refuse_filters(query, "a deletion")?;
     let query = SearchQuery::TraceQl(query.to_owned());
     let request =
         SearchRequest { query, start_ns: range_ns.0, end_ns: range_ns.1, limit: IDS_MAX + 1, spans_per_set: 1 };
-    let hits = traceql::search(&call.scatter(), ctx, &request).await?.traces;
-    if hits.len() > IDS_MAX {
-        return Err(ApiError::Limit(format!(
-            "the query matches more than {IDS_MAX} traces, which is the max of one deletion, so nothing was deleted; \
-             delete shorter time ranges in turn"
-        )));
+    let mut matches = Matches::new();
+    for side in [0_usize, 1] {
+        // Months of kept traces would make each part rewrite months of blocks.
+        let Some(ctx) = both[side].filter(|_| matches.spans.len() <= IDS_MAX) else { break };
+        let hits = traceql::search(&call.scatter(), ctx, &request).await?.traces;
+        for hit in hits {
+            let spans: u64 = hit.service_stats.values().map(|stats| u64::from(stats.span_count)).sum();
+            matches.spans.entry(hit.trace_id).or_default()[side] = spans;
+        }
     }
-    let spans = hits.iter().flat_map(|hit| hit.service_stats.values()).map(|stats| u64::from(stats.span_count)).sum();
-    Ok(FoundTraces { ids: hits.iter().map(|hit| hit.trace_id).collect(), spans, range_ns })
+    Ok(matches)
 }
 
 /// Reads each trace whole, and leaves out the ids without spans.
-pub(super) async fn look_up(call: &Call, ctx: &QueryContext, ids: BTreeSet<[u8; 16]>) -> Result<FoundTraces, ApiError> {
-    let lookup = |id: [u8; 16]| async move { (id, traceql::trace_by_id(&call.scatter(), ctx, id).await) };
-    let mut answers = stream::iter(ids).map(lookup).buffer_unordered(LOOKUPS_AT_ONCE);
-    let mut found = FoundTraces { ids: BTreeSet::new(), spans: 0, range_ns: (i64::MAX, i64::MIN) };
-    while let Some((id, answer)) = answers.next().await {
-        for span in answer?.spans {
-            found.ids.insert(id);
-            found.spans += 1;
-            found.range_ns = (found.range_ns.0.min(span.time_ns), found.range_ns.1.max(span.time_ns));
+pub(super) async fn look_up(call: &Call, both: Both<'_>, ids: &BTreeSet<[u8; 16]>) -> Result<Matches, ApiError> {
+    let mut matches = Matches::new();
+    for side in [0_usize, 1] {
+        let Some(ctx) = both[side] else { break };
+        let lookup = |id: [u8; 16]| async move { (id, traceql::trace_by_id(&call.scatter(), ctx, id).await) };
+        let mut answers = stream::iter(ids.clone()).map(lookup).buffer_unordered(LOOKUPS_AT_ONCE);
+        while let Some((id, answer)) = answers.next().await {
+            for span in answer?.spans {
+                matches.spans.entry(id).or_default()[side] += 1;
+                matches.widen((span.time_ns, span.time_ns));
+            }
         }
     }
-    Ok(found)
+    Ok(matches)
 }

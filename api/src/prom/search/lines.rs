@@ -59,7 +59,7 @@ mod tests {
     #[tokio::test]
     async fn batches_warnings_and_the_end() {
         let missing = ShardAnswer { shard: 3, node: "n".into(), error: Some("down".into()), ..ShardAnswer::default() };
-        let (all, part) = (Completeness::default(), Completeness { shards: vec![missing] });
+        let (all, part) = (Completeness::default(), Completeness { shards: vec![missing], notes: Vec::new() });
         let warnings = r#","warnings":["shard 3 is missing from this answer (node n): down"]"#;
         let end = "{\"status\":\"success\",\"has_more\":false}\n";
         for (items, batch, completeness, expected) in [

@@ -41,7 +41,7 @@ pub(super) struct Survey {
 impl Survey {
     /// Reads the names of labels, and some lines.
     pub(super) async fn begin(call: &Call, start_ms: i64, end_ms: i64) -> Result<Self> {
-        let (scatter, context) = (call.scatter(), call.context(None));
+        let (scatter, context) = (call.scatter_with_kept(), call.context(None));
         let logs = logql::labels(&scatter, &context, None, to_ns(start_ms), to_ns(end_ms)).await?;
         let metrics = promql::label_names(&scatter, &context, &[], start_ms, end_ms, 0).await?;
         let mut completeness = logs.completeness;

@@ -129,6 +129,7 @@ export interface Operation {
     leaders_after: number;
   }[];
   backfill?: { done_percent: number };
+  done_percent?: number;
 }
 
 export interface TenantCardinality {
@@ -165,6 +166,7 @@ export interface LedgerRow {
   acknowledged: number;
   rejected: number;
   rejected_by_reason: { reason: string; facts: number }[];
+  dropped_by_rule?: { rule: string; facts: number }[];
   unclear: number;
   in_flight: number;
   applied: number;

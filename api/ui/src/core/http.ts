@@ -10,6 +10,8 @@ export interface Ask {
   tenant: string;
   range: Range;
   signal?: AbortSignal;
+  /** Whether the page has chosen the query by itself. The usage report does not count it as a read. */
+  isPreview?: boolean;
   /** Gets the warnings and missing shards of each answer. */
   note?(notes: Notes): void;
 }
@@ -80,16 +82,21 @@ async function request(url: string, init: RequestInit): Promise<Answer> {
 function parsed<T>({ text, headers }: Answer, note: Ask['note']): T {
   const body: T & Envelope = JSON.parse(text || '{}');
   const partial = body.status === 'PARTIAL' && body.message ? [body.message] : [];
+  const warnings = [...(body.warnings ?? []), ...partial];
+  // Tempo's answers have no field for warnings.
+  const first = headers.get('x-trine-warning');
+  if (first && warnings.length === 0) warnings.push(first);
   note?.({
     shards: missingShards(headers.get('x-trine-shards') ?? ''),
-    warnings: [...(body.warnings ?? []), ...(body.infos ?? []), ...partial],
+    warnings: [...warnings, ...(body.infos ?? [])],
   });
   return body;
 }
 
-function headersOf({ tenant }: Partial<Ask>, headers: HeadersInit): Headers {
+function headersOf({ tenant, isPreview }: Partial<Ask>, headers: HeadersInit): Headers {
   const all = new Headers({ accept: 'application/json', ...headers });
   if (tenant) all.set('x-scope-orgid', tenant);
+  if (isPreview) all.set('x-trine-ignore-usage', '1');
   return all;
 }
 

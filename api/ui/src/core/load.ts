@@ -30,7 +30,7 @@ const RETRY_MS_MAX = 60_000;
  * A repeated load begins after the last one has ended, so a slow cluster gets no pile of requests.
  */
 export function useLoad<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>, options: Options = {}): Loaded<T> {
-  const { tenant, range, refreshMs } = useView();
+  const { tenant, range, refreshMs, isPreview } = useView();
   const reloadsCount = useStore(reloads);
   const { everyMs = refreshMs, skip = false, paused = false } = options;
   const key = JSON.stringify([tenant, skip, inputs]);
@@ -68,7 +68,9 @@ export function useLoad<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>, op
       };
       let outcome: { data?: T; error?: Error };
       try {
-        outcome = { data: await latest.current.load({ tenant, range: resolve(range, nowMs()), signal, note }) };
+        outcome = {
+          data: await latest.current.load({ tenant, range: resolve(range, nowMs()), signal, note, isPreview }),
+        };
       } catch (error) {
         outcome = { error: error instanceof Error ? error : new Error(messageOf(error)) };
       }

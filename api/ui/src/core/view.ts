@@ -14,6 +14,8 @@ export interface View {
   utc: boolean;
   /** Time between two loads; 0 for none. */
   refreshMs: number;
+  /** Whether the page shows all data, because the user has chosen none. */
+  isPreview: boolean;
   /** Returns the address of another page, with the shared choices. */
   link(path: string, changes?: Changes): string;
 }

@@ -28,6 +28,7 @@ export function App() {
 function Frame({ overview, contactError }: { overview: Overview; contactError?: string }) {
   const shown = useStore(address);
   const route = routeOf(shown.path);
+  const menu = route && routeOf(route.below ?? route.path)?.menu;
   const tenant = tenantOf(shown, overview);
   const { view, faults } = useMemo(() => viewOf(shown, tenant, tenant === overview.own_tenant), [shown, tenant]);
   const allowed = route !== undefined && isAllowed(route, overview);
@@ -52,12 +53,10 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
       <div class="frame">
         <Menu overview={overview} route={route} />
         <TopBar overview={overview} route={route} />
-        <main key={shown.path} class={route?.menu === 'Operate' ? 'operate' : undefined}>
+        <main key={shown.path} class={menu === 'Operate' ? 'operate' : undefined}>
           <NodeNotices overview={overview} contactError={contactError} />
           <Notices tone="bad" texts={faults} />
-          {allowed && route.uses.length > 0 && routeOf(route.below ?? route.path)?.menu !== 'Alerting' && (
-            <TenantNotice overview={overview} />
-          )}
+          {allowed && route.uses.length > 0 && menu !== 'Alerting' && <TenantNotice overview={overview} />}
           <PartialNotice />
           {!route && (
             <Notice tone="bad">

@@ -6,6 +6,7 @@ import { parseDurationMs, RANGE_DEFAULT, rangeOfAddress } from '../core/range';
 import { firstTenant, isTenantList } from '../core/tenants';
 import type { View } from '../core/view';
 import { EXPLAIN_PATH } from '../model/subject';
+import { FORM_FIELDS } from '../model/traceql';
 
 /** The cluster's own figures begin with its start, so a short range shows their curves sooner. */
 const RANGE_OWN = { from: 'now-5m', to: 'now' };
@@ -14,6 +15,12 @@ const RANGE_EXPLAIN = { from: 'now-10m', to: 'now' };
 const REFRESH_MS = { start: 10_000, own: 2000, min: 1000, max: 86_400_000 };
 
 export const isStart = (path: string): boolean => path === '' || path === 'ui';
+
+/** One look at Home, or at Logs or Traces without a query, must not mark all data as read. */
+function isPreview({ path, params }: Address): boolean {
+  const hasQuery = ['q', ...FORM_FIELDS].some((name) => params.get(name));
+  return isStart(path) || (['ui/logs', 'ui/traces'].includes(path) && !hasQuery);
+}
 
 export function tenantOf({ params }: Address, overview: Overview): string {
   const named = params.get('tenant');
@@ -50,6 +57,7 @@ export function viewOf({ path, params }: Address, tenant: string, isOwn: boolean
     range: range.text ?? (isOwn && isStart(path) ? RANGE_OWN : usual),
     utc,
     refreshMs,
+    isPreview: isPreview({ path, params }),
     link: (target, changes) => urlOf(target, { ...shared, ...changes }),
   };
   return { view, faults };

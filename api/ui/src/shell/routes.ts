@@ -25,6 +25,9 @@ import { ServicePage } from '../pages/start/service';
 import { StartPage } from '../pages/start/start';
 import { TracePage } from '../pages/traces/trace';
 import { TracesPage } from '../pages/traces/traces';
+import { DropPage } from '../pages/usage/drop';
+import { KeepPage } from '../pages/usage/keep';
+import { UsagePage } from '../pages/usage/usage';
 import { OpenViewPage } from '../pages/views/open';
 import { ViewsPage } from '../pages/views/views';
 
@@ -73,6 +76,9 @@ export const ROUTES: Route[] = [
   { ...ADMIN, path: 'ui/rebalance', title: 'Rebalance', page: RebalancePage },
   { ...ADMIN, path: 'ui/memory', title: 'Memory', page: MemoryPage },
   { ...ADMIN, path: 'ui/queries', title: 'Queries', page: QueriesPage },
+  { ...TENANT, path: 'ui/usage', title: 'Usage', page: UsagePage, menu: 'Operate' },
+  { ...TENANT, path: 'ui/keep', title: 'Keep rules', page: KeepPage, below: 'ui/usage' },
+  { ...TENANT, path: 'ui/drop', title: 'Drop rules', page: DropPage, below: 'ui/usage' },
   { ...ADMIN, path: 'ui/retention', title: 'Retention', page: RetentionPage },
   { ...ADMIN, path: 'ui/backups', title: 'Backups', page: BackupsPage },
   { ...ADMIN, path: 'ui/cardinality', title: 'Cardinality', page: CardinalityPage, uses: ['tenant'] },

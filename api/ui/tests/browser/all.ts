@@ -18,6 +18,7 @@ import { openShop, type Shop } from './support/shop';
 import { tierTests } from './tier';
 import { tracesTests } from './traces';
 import { upkeepTests } from './upkeep';
+import { usageTests } from './usage';
 import { viewsTests } from './views';
 
 function onShop(...tests: ((shop: Shop) => void)[]): void {
@@ -39,7 +40,7 @@ function demoTests(): void {
 
 const SUITES: Record<string, () => void> = {
   'first-minute': firstMinuteTests,
-  signals: () => onShop(servicesTests, metricsTests, logsTests, explainTests),
+  signals: () => onShop(servicesTests, metricsTests, logsTests, explainTests, usageTests),
   demo: demoTests,
   'on-call': onCallTests,
   cluster: clusterTests,

@@ -68,7 +68,7 @@ export function operateTests(shop: Shop): void {
       shop.base,
       async (page) => {
         await page.goto('ui/ledger');
-        await card(page, 'At the nodes').getByRole('row', { name: 'counted logs 37 37 0 0 0' }).waitFor();
+        await card(page, 'At the nodes').getByRole('row', { name: 'counted logs 37 37 0 0 0 0' }).waitFor();
         await button(page, 'Count again').click();
         await sees(page, 'The counts match');
         await looksRight(page, 'ledger');

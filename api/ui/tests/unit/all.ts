@@ -11,3 +11,4 @@ import './spans';
 import './subject';
 import './text';
 import './trace';
+import './treemap';

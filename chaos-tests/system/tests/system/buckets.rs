@@ -1,7 +1,9 @@
 //! Real object stores: the client's contract, backups and the tier through faults. `TRINE_STORE` chooses the store.
 mod backups;
 mod client;
+mod drop_rules;
 mod erasure;
+mod keeping;
 pub(crate) mod proxy;
 pub(crate) mod store;
 mod tier;

@@ -70,19 +70,35 @@ fn explain_asks_to_upgrade_a_node_of_the_second_release() {
 }
 
 #[tokio::test]
-async fn traces_are_deleted_only_once_the_upgrade_is_finalised() {
+async fn deletions_of_traces_and_saving_rules_wait_for_the_end_of_the_upgrade() {
     let Some(kept) = Kept::of_second_release() else { return };
     let mut nodes = Nodes::found(&[&kept.binary()]);
     nodes.wait_level(kept.level).await;
     push_spans(&nodes.http(1), "a", 1).await;
     let delete = "delete traces 1 --tenant a";
-    let refusal = nodes.run_with(&binary(), delete).unwrap_err();
-    assert!(refusal.contains("needs a release after 0.2.0"), "{refusal}");
+    let saving = [
+        "keep add errors --traces {status=error} --no-wait --tenant a",
+        "keep trace 2 --tenant a",
+        "drop add gc --metrics go_gc --force --tenant a",
+    ];
+    let usage = "usage --json --tenant a";
+    for line in [delete, saving[0], saving[2], usage] {
+        let refusal = nodes.run_with(&binary(), line).unwrap_err();
+        assert!(refusal.contains("needs a release after 0.2.0"), "{line}: {refusal}");
+    }
     nodes.replace(1, &binary()).await;
     until_deletions(&nodes.http(1)).await;
-    let refusal = nodes.run(delete).unwrap_err();
-    assert!(refusal.contains("finish the upgrade first"), "{refusal}");
+    for line in saving.into_iter().chain([delete]) {
+        let refusal = nodes.run(line).unwrap_err();
+        assert!(refusal.contains("finish the upgrade first"), "{line}: {refusal}");
+    }
+    let warns = || nodes.run(usage).unwrap().contains("before the upgrade is finalised");
+    assert!(warns());
     nodes.finalize(1).await;
+    assert!(!warns());
+    for line in saving {
+        nodes.run(line).expect(line);
+    }
     let receipt = nodes.run(delete).unwrap();
     assert!(receipt.contains("Deleted 1 trace with 1 span"), "{receipt}");
     assert_eq!(nodes.http(1).get_with("/api/traces/1", &[], &[("x-scope-orgid", "a")]).await.status, 404);

@@ -26,7 +26,7 @@ pub(crate) struct FromFlags {
     /// Tenant to read from.
     #[arg(long, value_name = "TENANT", help_heading = OLD)]
     from_tenant: Option<String>,
-    /// Header to send, as `Name: value`. May be repeated.
+    /// Header to send, as `Name: value`. Repeatable.
     #[arg(long, value_name = "HEADER", help_heading = OLD)]
     from_header: Vec<String>,
     /// File with a bearer token, or the password of --from-user.

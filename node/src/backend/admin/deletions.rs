@@ -20,6 +20,13 @@ const CLEAN_PATIENCE: Duration = Duration::from_secs(60);
 /// Pause before a client asks again.
 const CLEAN_PAUSE: Duration = Duration::from_secs(10);
 
+const PROCESSED: &str = "the delete request is processed, and its data is gone; it cannot be cancelled";
+const BEGUN: &str = "the cancel window of the delete request is over, and some data may be gone; cancel it with --force \
+                     (force=true) to keep the rest";
+const SPAN_METRICS: &str = "the metrics that were made from the spans; if a label has the secret, fill in and run: \
+                            trine delete metrics '{span_name=~\"PREFIX.*\"}'";
+const SOONER: &str = "new requests are processed at once with the limit logs.delete_request_cancel_period=0s";
+
 #[async_trait]
 impl Deletions for ClusterBackend {
     async fn delete_series(
@@ -66,7 +73,9 @@ impl Deletions for ClusterBackend {
         };
         let Erasure { disks_ms, last_copy_ms, mut outside } = self.cluster.erasure(signal, due_ms);
         outside.extend(pins.iter().map(|cluster| format!("the pin of cluster {cluster}; see `trine admin tier`")));
-        if signal != Signal::Traces {
+        if signal == Signal::Traces {
+            outside.push(format!("{SPAN_METRICS} --tenant='{}'", tenant.replace('\'', r"'\''")));
+        } else {
             outside.push("the query of this deletion, which the cluster and its backups store as text".to_owned());
         }
         ((due_ms > made_ms).then_some(due_ms), Copies { disks_ms, last_copy_ms, outside })
@@ -135,10 +144,12 @@ fn refused(error: LineDeleteError) -> NotChanged {
         LineDeleteError::TraceCount { .. } => NotChanged::Invalid(chain(&error)),
         LineDeleteError::Meta(meta::Error::Refused(refusal)) => match refusal {
             Refusal::UnknownLineDelete => NotChanged::Unknown(refusal.to_string()),
-            Refusal::LineDeleteProcessed | Refusal::LineDeleteBegun | Refusal::NameBytes { .. } => {
-                NotChanged::Invalid(refusal.to_string())
-            }
-            Refusal::LineDeletesFull { .. } => NotChanged::Conflict(refusal.to_string()),
+            // The words of these refusals are frozen, and know only lines.
+            Refusal::LineDeleteProcessed => NotChanged::Invalid(PROCESSED.to_owned()),
+            Refusal::LineDeleteBegun => NotChanged::Invalid(BEGUN.to_owned()),
+            Refusal::NameBytes { .. } => NotChanged::Invalid(refusal.to_string()),
+            Refusal::LineDeletesFull { .. } => NotChanged::Conflict(format!("{refusal}; {SOONER}")),
+            Refusal::WipesFull => NotChanged::Conflict(refusal.to_string()),
             _ => NotChanged::Unavailable(chain(&error)),
         },
         _ => NotChanged::Unavailable(chain(&error)),

@@ -5,8 +5,8 @@ use trine_actors::integrity::ledger::{FactSums, Imbalance, Recounted, Summary, V
 use trine_actors::rpc::proto::{BooksRow, IntakeRow, LedgerReply, Rejected, ReplicaBooks};
 use trine_api::backend::Accounts;
 use trine_protocol::admin::{
-    AdminBooks, AdminBooksRow, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow, AdminRejected,
-    AdminVerification, AdminVerificationNode, AdminVerifiedRow,
+    AdminBooks, AdminBooksRow, AdminDropped, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow,
+    AdminRejected, AdminVerification, AdminVerificationNode, AdminVerifiedRow,
 };
 use trine_store::model::Signal;
 use trine_store::shard::Books;
@@ -66,6 +66,8 @@ fn facts(tenant: String, signal: &str, sums: FactSums) -> AdminLedgerRow {
         acknowledged: intake.acknowledged,
         rejected: intake.rejected.iter().map(|r| r.facts).sum(),
         rejected_by_reason: rejected(intake.rejected),
+        dropped: intake.dropped.iter().map(|r| r.facts).sum(),
+        dropped_by_rule: dropped(intake.dropped),
         unclear: intake.unclear,
         in_flight: intake.in_flight,
         applied,
@@ -85,6 +87,10 @@ fn rejected(rows: Vec<Rejected>) -> Vec<AdminRejected> {
     rows.into_iter().map(|Rejected { reason, facts }| AdminRejected { reason, facts }).collect()
 }
 
+fn dropped(rows: Vec<Rejected>) -> Vec<AdminDropped> {
+    rows.into_iter().map(|Rejected { reason, facts }| AdminDropped { rule: reason, facts }).collect()
+}
+
 fn intake(node: String, answer: Result<LedgerReply, PeerError>) -> AdminIntake {
     let reply = match answer {
         Ok(reply) => reply,
@@ -96,6 +102,7 @@ fn intake(node: String, answer: Result<LedgerReply, PeerError>) -> AdminIntake {
         received: r.received,
         acknowledged: r.acknowledged,
         rejected: rejected(r.rejected),
+        dropped: dropped(r.dropped),
         unclear: r.unclear,
         in_flight: r.in_flight,
     };

@@ -85,6 +85,7 @@ fn wish(request: OperationRequest) -> Result<Wish, String> {
         OperationKind::Verify => tasks::verify(request),
         OperationKind::Restore => tasks::restore(request),
         OperationKind::Split => tasks::split(request),
+        OperationKind::Keep => Err("keep begins by itself; add a rule with `trine keep add`".to_owned()),
         OperationKind::Backfill => tasks::check_unused(&request).and_then(|()| backfill(request)).map(Wish::Backfill),
         OperationKind::Rebalance
         | OperationKind::Repair
@@ -277,6 +278,7 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
     };
     if let Some(task) = operation.work.task() {
         tasks::describe(&mut document, task);
+        document.done_percent = document.keep_rule.is_some().then_some(view.done / 10);
     }
     document
 }

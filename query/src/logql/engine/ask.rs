@@ -65,6 +65,7 @@ pub(super) async fn ask(
                     reply => each(reply)?,
                 }
             }
+            Item::Note(text) => account.completeness.note(text),
             Item::ShardDone(answer) => {
                 account.stats.shards += u64::from(answer.error.is_none());
                 account.completeness.add(answer);

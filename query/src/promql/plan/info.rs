@@ -20,7 +20,7 @@ impl Planner<'_> {
         };
         refuse_in(&data, "the second argument of info()")?;
         let (names, data): (Vec<Matcher>, Vec<Matcher>) = data.into_iter().partition(|m| m.name == METRIC_NAME);
-        let Some(names) = effective_names(names) else { return unsupported("this selection of info metrics") };
+        let Some(names) = info_names(names) else { return unsupported("this selection of info metrics") };
         let base = self.node(&args[0], grid)?;
         // Info series are read as of the time of the first selector inside.
         let shift = first_shift(&args[0]).unwrap_or_default();
@@ -45,7 +45,7 @@ impl Planner<'_> {
 }
 
 /// `target_info` unless the selector says otherwise; anything named `…_info` if it only excludes.
-fn effective_names(mut names: Vec<Matcher>) -> Option<Vec<Matcher>> {
+pub(crate) fn info_names(mut names: Vec<Matcher>) -> Option<Vec<Matcher>> {
     if names.is_empty() {
         return Some(vec![Matcher::new(METRIC_NAME, MatchOp::Eq, "target_info").ok()?]);
     }

@@ -46,6 +46,7 @@ pub(super) async fn gather(
                 take(frame)?;
             }
             Item::ShardDone(answer) => gathered.completeness.add(answer),
+            Item::Note(text) => gathered.completeness.note(text),
         }
     }
     Ok(gathered)

@@ -15,28 +15,34 @@ const MS_NS: u64 = 1_000_000;
 pub(super) struct Hits {
     /// Each tenant's part of each trace. The name is empty in a search over one tenant.
     parts: BTreeMap<(TraceId, String), TraceHit>,
+    /// Whether a trace has come with two starts, as a kept one does whose first spans have expired.
+    has_two_starts: bool,
     held: Charge,
 }
 
 impl Hits {
     pub(super) fn new(memory: &Account) -> Self {
-        Self { parts: BTreeMap::new(), held: memory.open() }
+        Self { parts: BTreeMap::new(), has_two_starts: false, held: memory.open() }
     }
 
-    /// A tenant's trace lives in one shard. Two may answer while it moves, and then the fuller answer counts.
+    /// A tenant's trace lives in one shard. Two may answer while it moves or has a kept copy. Then the fuller answer counts.
     pub(super) fn add(&mut self, tenant: String, hit: TraceHit) -> Result<()> {
         let key = (hit.trace_id, tenant);
-        if self.parts.get(&key).is_none_or(|known| rank(&hit) > rank(known)) {
+        let known = self.parts.get(&key);
+        self.has_two_starts |= known.is_some_and(|known| known.start_ns != hit.start_ns);
+        if known.is_none_or(|known| rank(&hit) > rank(known)) {
             self.held.add(hit.weight())?;
             self.held.sub(self.parts.insert(key, hit).map_or(0, |replaced| replaced.weight()));
         }
         Ok(())
     }
 
-    /// Whether `limit` may have cut off one tenant's part of a trace of which another tenant has sent its part.
+    /// Whether `limit` may have cut off one tenant's part of a trace of which another tenant has sent its part, or
+    /// a trace whose place was taken by the rest of an older one.
     pub(super) fn may_lack_parts(&self, limit: usize) -> bool {
         (1..=self.parts.len()).contains(&limit)
-            && self.parts.iter().any(|((_, tenant), hit)| !tenant.is_empty() && hit.root_service == ROOT_MISSING)
+            && (self.has_two_starts
+                || self.parts.iter().any(|((_, tenant), hit)| !tenant.is_empty() && hit.root_service == ROOT_MISSING))
     }
 
     /// Number of the traces that start in a range.
@@ -137,6 +143,15 @@ mod tests {
         let mut hits = Hits::new(&memory);
         all.into_iter().for_each(|hit| hits.add(String::new(), hit).unwrap());
         hits.newest((i64::MIN, i64::MAX), limit, &mut memory.open()).unwrap()
+    }
+
+    #[test]
+    fn the_rest_of_a_kept_trace_takes_no_place_in_the_limit() {
+        let mut hits = Hits::new(&Account::unbounded());
+        hits.add(String::new(), hit(1, 9, 1)).unwrap();
+        assert!(!hits.may_lack_parts(1));
+        hits.add(String::new(), hit(1, 2, 2)).unwrap();
+        assert!(hits.may_lack_parts(1));
     }
 
     proptest! {

@@ -61,6 +61,6 @@ mod tests {
     #[test]
     fn a_missing_shard_is_waited_for_only_once_more() {
         let shards = vec![ShardAnswer { error: Some("down".into()), ..ShardAnswer::default() }];
-        assert_eq!(Slices::new(HOUR_NS, 1).next(&Completeness { shards }), Some(0..HOUR_NS));
+        assert_eq!(Slices::new(HOUR_NS, 1).next(&Completeness { shards, notes: Vec::new() }), Some(0..HOUR_NS));
     }
 }

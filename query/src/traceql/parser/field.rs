@@ -1,5 +1,6 @@
 //! Expressions over one span.
 use super::{Parsed, Parser};
+use crate::fragment::filter::IGNORE_USAGE;
 use crate::traceql::ast::{BinaryOp, FieldExpr, Static, UnaryOp};
 use crate::traceql::lexer::TokenKind;
 
@@ -26,6 +27,7 @@ impl Parser {
             };
             left = match folded(op, &left, &right) {
                 Some(value) => FieldExpr::Static(value),
+                None if is_usage_mark(op, &left, &right) => FieldExpr::Static(Static::Bool(true)),
                 None => FieldExpr::Binary { op, left: Box::new(left), right: Box::new(right) },
             };
         }
@@ -73,6 +75,12 @@ impl Parser {
             _ => self.unexpected(),
         }
     }
+}
+
+/// Whether this is `.__ignore_usage__ = ""`, which holds for all spans, as it does for all series.
+fn is_usage_mark(op: BinaryOp, left: &FieldExpr, right: &FieldExpr) -> bool {
+    let (FieldExpr::Field(field), FieldExpr::Static(Static::Str(text))) = (left, right) else { return false };
+    op == BinaryOp::Eq && text.is_empty() && field.bare_name() == IGNORE_USAGE
 }
 
 /// The number that arithmetic of two numbers gives; `None` when a side is no number, and for a division by zero.

@@ -1,5 +1,7 @@
 //! Shards of level 3 ship their counts to one shard.
 use super::*;
+use crate::entry::encode_delete;
+use crate::index::Matcher;
 
 const LATENCY_COUNT: &str = "traces_spanmetrics_latency_count";
 
@@ -117,4 +119,29 @@ fn the_new_shard_of_a_split_has_neither_the_shipment_nor_the_sums() {
     let child = shard.state.generator().clone().split_off(SlotRange { first: 2048, end: 4096 }).status();
     assert_eq!((child.series_count, child.shipment.pieces.len()), (0, 0));
     assert_eq!(shard.collect().sum(CALLS), 2.0);
+}
+
+#[test]
+fn a_deletion_of_series_takes_their_labels_out_of_the_state() {
+    let mut shard = third(&[]);
+    shard.send(&[span("shop", 1, 1, 0), span("shop", 1, 2, 0).field(intrinsic::NAME, text("hunter2"))]);
+    let shipment = shard.ship(0);
+    shard.add(0, &shipment);
+    shard.ship(shipment.id);
+    for (id, tenant, name, max_ms, stays) in [
+        (1, "u", None, i64::MAX, true),
+        (2, "t", Some(CALLS), i64::MAX, true),
+        (3, "t", None, NOW_MS - 1, true),
+        (4, "t", None, i64::MAX, false),
+    ] {
+        let mut matchers = vec![Matcher::equal("span_name", "hunter2")];
+        matchers.extend(name.map(|name| Matcher::equal("__name__", name)));
+        shard.apply(&encode_delete(&DeleteSeries { id, tenant: tenant.into(), matchers, min_ms: 0, max_ms }));
+        let saved = shard.state.generator().save();
+        assert_eq!(
+            [saved.own, saved.sums].map(|bytes| String::from_utf8_lossy(&bytes).contains("hunter2")),
+            [stays; 2]
+        );
+        assert_eq!(shard.collect().sum(CALLS), if stays { 2.0 } else { 1.0 });
+    }
 }

@@ -4,6 +4,7 @@ use super::*;
 use crate::entry::{ENTRY_BYTES_MAX, Entry, encode_compact, encode_delete_lines, encode_split};
 use crate::limits::{DeleteLines, DeleteStep, DeleteTraces, LinesStep};
 use crate::memory::Account;
+use crate::model::tenant::Companion;
 use crate::model::{AttrsBuilder, SLOTS, Scope, Spreads, TENANT_BYTES_MAX, Value, intrinsic};
 use crate::slots::{SlotRange, Split};
 
@@ -152,4 +153,19 @@ fn the_parts_of_a_view_have_all_lines_and_no_trace_that_is_being_removed() {
     });
     written.unwrap();
     assert_eq!(split::seen(&copy.state.view()).map(|facts| facts.len()), [64, 128, 62]);
+}
+
+#[test]
+fn kept_copies_are_hidden_and_removed_although_they_come_after_the_request() {
+    let mut shard = shard();
+    let tenants = [TENANT, "u"].map(|tenant| Companion::Kept.of(tenant));
+    let copies = |shard: &mut Driven| {
+        let view = shard.state.view();
+        tenants.each_ref().map(|tenant| view.traces.trace(tenant, &[1; 16], &Account::unbounded()).unwrap().len())
+    };
+    shard.apply(&step(DeleteStep::Hide, &[1]));
+    tenants.iter().for_each(|tenant| shard.write_part(&span(tenant, 1, 10, "a")));
+    assert_eq!(copies(&mut shard), [0, 1]);
+    shard.apply(&step(DeleteStep::Remove, &[1]));
+    assert_eq!((remove(&mut shard), copies(&mut shard)), (1, [0, 1]));
 }

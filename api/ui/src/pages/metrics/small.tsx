@@ -49,7 +49,7 @@ async function load(ask: Ask, asked: Recipe) {
 export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Props) {
   const { box, isInSight } = useInSight();
   const atMs = Number(useParam('at')) || undefined;
-  const loaded = useLoad([asked], (ask) => load(ask, asked), { paused: !isInSight });
+  const loaded = useLoad([asked], (ask) => load({ ...ask, isPreview: true }, asked), { paused: !isInSight });
   const recipe = loaded.data?.recipe ?? asked;
   return (
     <Card

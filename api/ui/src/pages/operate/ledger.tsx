@@ -4,12 +4,12 @@ import { count } from '../../core/format';
 import { send } from '../../core/http';
 import { useAction } from '../../core/load';
 import { reload } from '../../core/view';
-import { Ago, Badge, Card, Meter, Notices, Result, Text } from '../../parts/basics';
+import { Ago, Badge, Card, Meter, Notices, Result, Text, type Tone } from '../../parts/basics';
 import { Filter, useFilter } from '../../parts/forms';
 import { type Column, Table } from '../../parts/table';
 import { ClusterNotice } from './cluster';
 
-type Figure = { [Name in keyof LedgerRow]: LedgerRow[Name] extends number ? Name : never }[keyof LedgerRow];
+type Figure = { [Name in keyof LedgerRow]-?: LedgerRow[Name] extends number ? Name : never }[keyof LedgerRow];
 
 const EVERY_MS = 5000;
 const LISTED_MAX = 20;
@@ -26,26 +26,27 @@ const figure = (name: string, field: Figure): Column<LedgerRow> => ({
   cell: (row) => (row[field] === 0 ? <span class="dim">0</span> : count(row[field])),
 });
 
-const REJECTED: Column<LedgerRow> = {
-  name: 'Rejected',
+const byCause = (name: string, tone: Tone, causes: (row: LedgerRow) => [string, number][]): Column<LedgerRow> => ({
+  name,
   look: 'number',
   cell: (row) =>
-    row.rejected === 0 ? (
+    causes(row).length === 0 ? (
       <span class="dim">0</span>
     ) : (
-      row.rejected_by_reason.map(({ reason, facts }) => (
-        <div key={reason}>
-          <Badge tone="warn">{reason}</Badge> {count(facts)}
+      causes(row).map(([cause, facts]) => (
+        <div key={cause}>
+          <Badge tone={tone}>{cause}</Badge> {count(facts)}
         </div>
       ))
     ),
-};
+});
 
 const AT_NODES = [
   ...NAMES,
   figure('Received', 'received'),
   figure('Acknowledged', 'acknowledged'),
-  REJECTED,
+  byCause('Rejected', 'warn', (row) => row.rejected_by_reason.map(({ reason, facts }) => [reason, facts])),
+  byCause('Dropped', 'info', (row) => row.dropped_by_rule?.map(({ rule, facts }) => [rule, facts]) ?? []),
   figure('Unclear', 'unclear'),
   figure('In flight', 'in_flight'),
 ];
@@ -78,7 +79,9 @@ export function LedgerPage() {
               )}
             />
             <Card title="At the nodes" tools={<Filter parameter="search" label="Filter tenants" />}>
-              <p class="dim">Since the start of each node. Received = acknowledged + rejected + unclear + in flight.</p>
+              <p class="dim">
+                Since the start of each node. Received = acknowledged + rejected + dropped + unclear + in flight.
+              </p>
               <Table rows={rows} columns={AT_NODES} empty="No data has arrived yet." />
             </Card>
             <Card title="In the shards">

@@ -57,9 +57,10 @@ export function Moves({ operation: { shares, moves } }: { operation: Operation }
   );
 }
 
-function shareDone({ state, backfill, bytes: all, bytes_done: done, moves }: Operation): number {
+function shareDone({ state, backfill, done_percent, bytes: all, bytes_done: done, moves }: Operation): number {
   if (state === 'done') return 1;
   if (backfill) return backfill.done_percent / 100;
+  if (done_percent !== undefined) return done_percent / 100;
   return all > 0 ? done / all : moves.filter((move) => move.state === 'done').length / (moves.length || 1);
 }
 

@@ -13,7 +13,10 @@ import { ClusterNotice } from './cluster';
 import { RetentionChanges } from './retention-changes';
 
 const EVERY_MS = 5000;
-const SIGNALS = ['Metrics', 'Logs', 'Traces'].map((name) => ({ name, key: `retention.${name.toLowerCase()}` }));
+const SIGNALS = ['Metrics', 'Logs', 'Traces', 'Kept'].map((name) => ({ name, key: `retention.${name.toLowerCase()}` }));
+
+/** A cluster has `retention.kept` only once its upgrade is finalised. */
+const signalsOf = ({ cluster }: Settings) => SIGNALS.filter(({ key }) => key in cluster);
 
 /** The empty tenant stands for the cluster. */
 const ownValue = ({ cluster, tenants }: Settings, tenant: string, key: string): string =>
@@ -67,8 +70,8 @@ function Periods({ settings, onEdit }: { settings: Settings; onEdit(tenant: stri
   return (
     <Card title="Retention by tenant" tools={<Filter parameter="search" label="Filter tenants" />}>
       <p class="dim">
-        Trine deletes data older than this. A badge marks a tenant's own value. A size limit such as{' '}
-        <code>retention.bytes</code> or a rule for log streams may set another age.
+        Trine deletes data older than this. “Kept” applies to kept traces and their lines. A badge marks a tenant's own
+        value. A size limit such as <code>retention.bytes</code> or a rule for log streams may set another age.
       </p>
       <Table
         rows={['', ...tenants.sort()]}
@@ -79,7 +82,7 @@ function Periods({ settings, onEdit }: { settings: Settings; onEdit(tenant: stri
             look: 'wide',
             cell: (tenant) => (tenant ? <Text value={tenant} /> : <strong>Cluster default</strong>),
           },
-          ...SIGNALS.map(({ name, key }) => ({ name, cell: (tenant: string) => period(tenant, key) })),
+          ...signalsOf(settings).map(({ name, key }) => ({ name, cell: (tenant: string) => period(tenant, key) })),
           { name: 'Action', look: 'number', cell: edit },
         ]}
       />
@@ -92,7 +95,7 @@ function PeriodDialog({ opened, tenant, onClose }: { opened: Settings; tenant: s
   const action = useAction();
   const delay = opened.cluster['retention.delay'] ?? '0';
   const save = onFields((field) => {
-    const edited = SIGNALS.filter(({ key }) => field(key) !== ownValue(opened, tenant, key));
+    const edited = signalsOf(opened).filter(({ key }) => field(key) !== ownValue(opened, tenant, key));
     if (edited.length === 0) return onClose();
     const values = Object.fromEntries(edited.map(({ key }) => [key, field(key) || 'default']));
     action.run(() =>
@@ -107,7 +110,7 @@ function PeriodDialog({ opened, tenant, onClose }: { opened: Settings; tenant: s
   return (
     <Dialog title={tenant ? `Retention of ${tenant}` : 'Default retention'} onClose={onClose}>
       <form class="form" onSubmit={save}>
-        {SIGNALS.map(({ name, key }) => (
+        {signalsOf(opened).map(({ name, key }) => (
           <Field key={key} label={name}>
             <input
               name={key}

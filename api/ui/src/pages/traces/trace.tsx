@@ -11,6 +11,7 @@ import { failures, slowest, type Trace } from '../../model/trace';
 import { Notice, Notices, Result, Text } from '../../parts/basics';
 import { Filter } from '../../parts/forms';
 import { linesAt } from '../../parts/related';
+import { KeepButton } from '../usage/keep-trace';
 import { NO_SPAN, SpanDetails } from './span';
 import { Waterfall } from './waterfall';
 
@@ -51,8 +52,8 @@ function TraceView({ trace }: { trace: Trace }) {
     [trace, spanId],
   );
   const root = trace.spans.find((span) => !span.parentId) ?? trace.spans[0];
-  const linesHref =
-    links.data && link('ui/logs', { q: traceLogsQuery(links.data, trace.id, trace.services), ...linesAt(trace.range) });
+  const linesQuery = links.data && traceLogsQuery(links.data, trace.id, trace.services);
+  const linesHref = linesQuery && link('ui/logs', { q: linesQuery, ...linesAt(trace.range) });
   const hrefOf = (span?: { id: string }) => here({ span: span?.id, fold: '', find: '' });
   // Each click leads to the next span of its kind.
   const next = (spans: typeof failed) => spans[(selected ? spans.indexOf(selected) + 1 : 0) % spans.length];
@@ -85,6 +86,7 @@ function TraceView({ trace }: { trace: Trace }) {
         <a class="button" href={hrefOf(slow)} title="The span that spends the most time on its own">
           Slowest span
         </a>
+        <KeepButton id={trace.id} linesQuery={linesQuery} />
         <Filter parameter="find" label="Find spans" />
       </div>
       <Notices

@@ -36,6 +36,13 @@ pub(crate) async fn until_deletions(http: &Http) {
     .await;
 }
 
+/// Keeps a trace with its lines in the stream `{app="login"}`.
+pub(crate) async fn keep(http: &Http, tenant: &str, id: &str) {
+    let (path, headers) = (format!("/trine/v1/keep/traces/{id}"), [JSON, ("x-scope-orgid", tenant)]);
+    let body = json!({"with_logs": "{app=`login`}"}).to_string();
+    until("a kept trace", TIMEOUT, || async { http.post(&path, &headers, body.clone().into()).await.success() }).await;
+}
+
 async fn ready(cluster: Cluster) -> Cluster {
     until_settings(&cluster).await;
     for node in &cluster.nodes {
@@ -95,7 +102,14 @@ async fn fill(cluster: &Cluster) {
 async fn traces_vanish_at_once_on_every_node_and_come_back_by_a_cancellation() {
     let cluster = ready(settled_cluster(&[]).await).await;
     fill(&cluster).await;
-    trine(&cluster, &format!("delete traces {QUERY} --tenant a --dry-run"), 0, &["8 traces with 16 spans"]).await;
+    keep(&cluster.http, "a", "1").await;
+    trine(
+        &cluster,
+        &format!("delete traces {QUERY} --tenant a --dry-run"),
+        0,
+        &["8 traces with 16 spans (2 of them kept)"],
+    )
+    .await;
     assert_seen(&cluster, "a", true).await;
 
     let receipt = document(&cluster, &format!("delete traces {QUERY} --tenant a")).await;
@@ -106,7 +120,7 @@ async fn traces_vanish_at_once_on_every_node_and_come_back_by_a_cancellation() {
     trine(&cluster, "delete list --tenant b", 0, &["no deletions"]).await;
     assert_eq!(cluster.http.get_with("/loki/api/v1/delete", &[], &[("x-scope-orgid", "a")]).await.json(), json!([]));
 
-    trine(&cluster, &format!("delete cancel {id} --tenant b"), 1, &["404"]).await;
+    trine(&cluster, &format!("delete cancel {id} --tenant b"), 1, &["the tenant b has no such deletion"]).await;
     output_of(&mut super::trine(&cluster.nodes[2], &["delete", "cancel", id, "--tenant", "a"]));
     assert_seen(&cluster, "a", true).await;
 }
@@ -223,4 +237,21 @@ async fn the_command_deletes_series_lines_and_traces() {
         assert!(done.status.success() && String::from_utf8_lossy(&done.stdout).contains(part), "{part}: {done:?}");
     }
     assert_seen(&cluster, "a", false).await;
+}
+
+#[tokio::test]
+async fn the_command_deletes_more_traces_than_a_request_holds() {
+    let cluster = ready(Cluster::one(&["cluster.shards=2"]).await).await;
+    let time = (now_ns() - 120_000_000_000).to_string();
+    let span = |trace: u64| {
+        json!({"traceId": format!("{trace:032x}"), "spanId": "a".repeat(16), "name": "login",
+            "startTimeUnixNano": time, "endTimeUnixNano": time})
+    };
+    let spans: Value = (1..=4_002).map(span).collect();
+    let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
+    cluster.http.post("/v1/traces", &[JSON], body.into()).await.success().unwrap();
+    cluster.flush().await;
+    trine(&cluster, "delete traces {}", 1, &["over 4000 traces", "--force"]).await;
+    trine(&cluster, "delete traces {} --force", 0, &["Deleted 4000 traces", "Deleted 2 traces"]).await;
+    trine(&cluster, "delete traces {}", 1, &["nothing matches"]).await;
 }

@@ -35,6 +35,7 @@ pub(super) fn calls() -> Vec<(&'static str, Value, &'static str)> {
         ("list-names", json!({"kind": "services"}), r#""cart","in":["spans","logs","metrics"]"#),
         ("explain", json!({"traceql": "{ kind = server }"}), r#""services":["cart"]"#),
         ("alerts", json!({}), r#""alerts":[]"#),
+        ("usage", json!({"signal": "traces"}), r#""what":"cart, GET /cart""#),
         ("docs-traceql", json!({"name": "metrics"}), "quantile_over_time"),
     ]
 }

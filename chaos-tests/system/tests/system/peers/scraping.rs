@@ -2,6 +2,7 @@
 mod bad_targets;
 mod certificates;
 mod daemons;
+mod drop_rules;
 mod forwarding;
 mod honoured_labels;
 mod jobs;

@@ -90,6 +90,7 @@ pub(super) fn kind(task: &Task) -> OperationKind {
         TaskKind::Verify { .. } => OperationKind::Verify,
         TaskKind::Restore { .. } => OperationKind::Restore,
         TaskKind::Split { .. } => OperationKind::Split,
+        TaskKind::Keep { .. } => OperationKind::Keep,
     }
 }
 
@@ -111,6 +112,7 @@ pub(super) fn describe(document: &mut AdminOperation, Task { kind, outcome }: &T
             document.at_ms = Some(*at_ms);
             document.shards = Some(u64::from(*shards));
         }
+        TaskKind::Keep { tenant, rule } => document.keep_rule = Some(format!("{tenant}/{rule}")),
         TaskKind::Split { shard, cuts } => {
             document.shard = Some(*shard);
             document.shards = Some(cuts.len() as u64 + 1);

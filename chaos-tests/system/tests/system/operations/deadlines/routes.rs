@@ -178,7 +178,7 @@ impl Route {
             "/admin/v1/tier/resume" => return vec![("confirm_cluster", "another".to_owned())],
             "/admin/v1/tier/pins" => return vec![("cluster", "another".to_owned())],
             "/admin/v1/tier/folders" => return vec![("folder", "another".to_owned())],
-            _ if starts(&["/admin/", "/trine/v1/deletions"]) => return Vec::new(),
+            _ if starts(&["/admin/", "/trine/v1/drop/", "/trine/v1/keep", "/trine/v1/deletions"]) => return Vec::new(),
             "/trine/v1/explain" => &[("promql", "m")],
             "/loki/api/v1/query" => &[("query", r#"count_over_time({app="a"}[1h])"#)],
             "/loki/api/v1/index/shards" => &[("query", r#"{app="a"}"#), ("targetBytesPerShard", "1MB")],
@@ -239,6 +239,8 @@ impl Route {
                 json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params})
             }
             "/trine/v1/deletions" => json!({"signal": "traces", "query": "{ .other = 1 }"}),
+            "/trine/v1/keep/rules" => json!({"name": "x", "traces": "{ .other = 1 }", "dry_run": true}),
+            "/trine/v1/drop/rules" => json!({"name": "x", "signal": "metrics", "query": "other", "force": true}),
             "/trine/v1/views" => json!({"name": "x", "address": "ui/logs"}),
             "/trine/v1/silences" => {
                 json!({"matchers": [{"name": "a", "value": "b"}], "duration_ms": 1000, "comment": ""})

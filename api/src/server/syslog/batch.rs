@@ -9,6 +9,7 @@ use trine_store::model::{Signal, Slot};
 
 use super::Message;
 use super::fields::Fields;
+use crate::credentials::{AccessMode, READING_TOKENS};
 use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
 use crate::ingest::limits::{Piece, check_rate};
@@ -78,6 +79,10 @@ impl Batch {
 
     async fn try_store(self: &Arc<Self>, api: &Api, tenant: Option<&Arc<str>>) -> Result<(), ApiError> {
         api.check_ready()?;
+        if api.access().mode == AccessMode::Unknown {
+            // The node's drop rules may be as old as its tokens.
+            return Err(ApiError::NotReady { reason: READING_TOKENS.to_owned() });
+        }
         let tenant = tenant_without_credentials(api, tenant.cloned())?;
         check_rate(api, &tenant, (Signal::Logs, Piece::First))?;
         let mut cutoffs_ns = BTreeMap::new();

@@ -1,0 +1,158 @@
+//! Keeps copies into a companion from bringing deleted data back (ADR 0053).
+//!
+//! A request hides all copies, and removes those that are written before its removal begins. So hidden data is copied while its
+//! request can be cancelled, and only a write at the end of the cancel window needs care.
+use tracing::error;
+use trine_store::model::tenant::Companion;
+
+use crate::context::NodeContext;
+use crate::error::chain;
+use crate::host::clock::unix_ms;
+use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
+
+/// No write begins so shortly before the end of a cancel window.
+const MARGIN_MS: u64 = 10_000;
+
+/// The data must be read again.
+#[derive(Debug, thiserror::Error)]
+#[error("the tenant is deleting data; try again in a moment")]
+pub(crate) struct Overtaken;
+
+/// The meaning of a request for a copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The data is copied, although it is hidden.
+    Cancellable,
+    /// The copy waits.
+    Changing,
+    /// The data is left out.
+    Final,
+}
+
+fn phase(request: &LineDelete, now_ms: u64) -> Phase {
+    match request.state {
+        LineDeleteState::Hidden if now_ms.saturating_add(MARGIN_MS) < request.due_ms => Phase::Cancellable,
+        LineDeleteState::Cancelled => Phase::Cancellable,
+        LineDeleteState::Hidden if now_ms <= request.due_ms => Phase::Changing,
+        LineDeleteState::Hiding => Phase::Changing,
+        _ => Phase::Final,
+    }
+}
+
+/// The requests of a tenant before a read, as sorted ids.
+pub(crate) struct CopyGuard {
+    tenant: String,
+    cancellable: Vec<u64>,
+    obeyed: Vec<u64>,
+}
+
+impl CopyGuard {
+    pub(crate) fn new(context: &NodeContext, tenant: &str) -> Self {
+        Self::at(&context.meta(), tenant, unix_ms())
+    }
+
+    fn at(meta: &MetaState, tenant: &str, now_ms: u64) -> Self {
+        let [cancellable, obeyed] = [Phase::Cancellable, Phase::Final].map(|wanted| {
+            let own = meta.line_deletes.requests().iter().filter(|request| request.tenant == tenant);
+            let mut ids: Vec<u64> =
+                own.filter(|request| phase(request, now_ms) == wanted).map(|request| request.id).collect();
+            ids.sort_unstable();
+            ids
+        });
+        Self { tenant: tenant.to_owned(), cancellable, obeyed }
+    }
+
+    /// The requests whose hidden data the read must include.
+    pub(crate) fn cancellable(&self) -> &[u64] {
+        &self.cancellable
+    }
+
+    fn is_overtaken_by(&self, request: &LineDelete, now_ms: u64) -> bool {
+        request.tenant == self.tenant
+            && match phase(request, now_ms) {
+                Phase::Cancellable => self.cancellable.binary_search(&request.id).is_err(),
+                Phase::Changing => true,
+                Phase::Final => self.obeyed.binary_search(&request.id).is_err(),
+            }
+    }
+
+    /// Fails if a request has come or changed since the read began.
+    fn check(&self, context: &NodeContext) -> Result<(), Overtaken> {
+        let (meta, now_ms) = (context.meta(), unix_ms());
+        let is_overtaken = meta.line_deletes.requests().iter().any(|request| self.is_overtaken_by(request, now_ms));
+        if is_overtaken { Err(Overtaken) } else { Ok(()) }
+    }
+
+    /// Runs a write into the companion. A removal that begins during the write is repeated for the companion.
+    pub(crate) async fn write<F: Future>(&self, context: &NodeContext, write: F) -> Result<F::Output, Overtaken> {
+        self.check(context)?;
+        let outcome = write.await;
+        let repeats = self.repeats(&context.meta(), unix_ms());
+        for request in repeats {
+            if let Err(cause) =
+                context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Request(request))).await
+            {
+                error!(
+                    tenant = self.tenant,
+                    error = chain(&cause),
+                    "a kept copy may have outlived its deletion; delete it again"
+                );
+            }
+        }
+        self.check(context).map(|()| outcome)
+    }
+
+    fn repeats(&self, meta: &MetaState, now_ms: u64) -> Vec<LineDelete> {
+        let new = meta.line_deletes.requests().iter().filter(|request| self.is_overtaken_by(request, now_ms));
+        let repeat = |request: &LineDelete| LineDelete {
+            id: rand::random(),
+            tenant: Companion::Kept.of(&self.tenant),
+            ..request.clone()
+        };
+        new.filter(|request| phase(request, now_ms) == Phase::Final).map(repeat).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use LineDeleteState::{Cancelled, Hidden, Hiding, Processed};
+
+    use super::*;
+
+    const DUE_MS: u64 = 60_000;
+
+    /// Requests of the tenant `t`, whose ids and queries are their positions.
+    fn meta(states: &[LineDeleteState]) -> MetaState {
+        let mut meta = MetaState::default();
+        for (id, state) in (0_u64..).zip(states.iter().cloned()) {
+            let (tenant, query) = ("t".to_owned(), id.to_string());
+            let request = LineDelete { id, tenant, query, start_ns: 1, end_ns: 2, made_ms: 10, due_ms: DUE_MS, state };
+            Arc::make_mut(&mut meta.line_deletes).adopt(request);
+        }
+        meta
+    }
+
+    #[test]
+    fn only_removals_that_the_read_has_not_obeyed_are_repeated() {
+        let guard = CopyGuard::at(&meta(&[Processed, Hiding, Hidden]), "t", 0);
+        let later = meta(&[Processed, Processed, Hidden, Cancelled]);
+        let repeated =
+            |now_ms| guard.repeats(&later, now_ms).into_iter().map(|request| request.query).collect::<String>();
+        assert_eq!([DUE_MS, DUE_MS + 1].map(repeated), ["1", "12"]);
+        assert_eq!(guard.repeats(&later, 0)[0].tenant, Companion::Kept.of("t"));
+        assert!(CopyGuard::at(&meta(&[]), "u", 0).repeats(&later, 0).is_empty());
+    }
+
+    #[test]
+    fn hidden_data_is_copied_until_shortly_before_its_removal() {
+        let meta = meta(&[Hidden, Processed, Cancelled, Hiding]);
+        let guard = CopyGuard::at(&meta, "t", 0);
+        assert_eq!(guard.cancellable(), [0, 2]);
+        let overtakes =
+            |now_ms| [0, 1, 2, 3].map(|id| guard.is_overtaken_by(meta.line_deletes.get(id).unwrap(), now_ms));
+        assert_eq!(overtakes(0), [false, false, false, true]);
+        assert_eq!(overtakes(DUE_MS - MARGIN_MS), [true, false, false, true]);
+    }
+}

@@ -1,0 +1,126 @@
+//! Copies the lines of kept traces as they are stored. A filter across signals selects them.
+use std::sync::Arc;
+
+use trine_store::index::Matcher;
+use trine_store::model::{Signal, slot_of_key};
+use trine_store::rows::{LogChunk, LogChunks};
+use trine_store::shard::ShardView;
+
+use super::hidden::Hidden;
+use super::metadata::Metadata;
+use super::rounds;
+use super::select::Selector;
+use crate::cold::{self, Windows};
+use crate::error::{Error, Result};
+use crate::fragment::filter::Filter;
+use crate::fragment::set::ValueSet;
+use crate::fragment::{Fragment, FragmentLimits, Language, Sink};
+use crate::keep::parts::Parts;
+use crate::keep::{Found, LinesAsk};
+use crate::logql::ast::{Expr, LabelFilter, Stage};
+use crate::logql::fragment::{Ask, encode_request};
+use crate::logql::parser::{check_storable, parse, parse_log};
+use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
+use crate::memory::Account;
+
+/// The inner query of the filter. It only names the set, and never runs.
+const KEPT: &str = "kept";
+
+/// Fails unless the query can select the lines of kept traces.
+pub fn check_kept_lines(query: &str) -> Result<()> {
+    let Expr::Log(log) = parse(query)? else {
+        let message = r#"a metric query names no lines; send a selector, such as {namespace="shop"}"#;
+        return Err(Error::Parse { message: message.to_owned() });
+    };
+    log.refuse_filters("a keep rule")?;
+    check_storable(query)?;
+    Selector::compile(&log, Wanted::All).map(drop)
+}
+
+/// A fragment for the lines of some traces. Its frames are each a [`crate::keep::Frame`].
+pub fn kept_lines_fragment(ask: LinesAsk, traces: &[Found], memory: &Account) -> Result<Fragment> {
+    let mut ids = ValueSet::new(true, memory);
+    traces.iter().try_for_each(|trace| ids.insert_id((u128::from(trace.id_high) << 64) | u128::from(trace.id_low)))?;
+    let mut payload = encode_request(Ask::Keep(ask)).payload.to_vec();
+    ids.encode(Filter::parse(Language::TraceQl, KEPT)?, &mut payload);
+    Ok(Fragment { language: Language::LogQl, payload: payload.into() })
+}
+
+pub(super) fn run(
+    ask: &LinesAsk,
+    tenant: &str,
+    shards: &[Arc<ShardView>],
+    limits: &FragmentLimits,
+    sink: &mut Sink<'_>,
+) -> Result<()> {
+    let mut log = parse_log(&ask.query)?;
+    log.stages.push(Stage::LabelFilter(LabelFilter::Match(Matcher::equal(Language::TraceQl.label(), KEPT))));
+    let selector =
+        Selector::compile(&log.bound(&limits.sets)?, Wanted::Names { names: Default::default(), line: false })?;
+    let with_cancellable = |view: &Arc<ShardView>| {
+        let mut view = ShardView::clone(view);
+        view.logs.hidden.tombstones = ask.target.binding(&view.logs.hidden.tombstones);
+        Arc::new(view)
+    };
+    let (shards, range) = (Vec::from_iter(shards.iter().map(with_cancellable)), (ask.start_ns, ask.end_ns));
+    let slices = rounds::slices(&shards, &selector.scan(tenant, range, &limits.memory))?;
+    let search = Search { selector, hidden: Hidden::of(tenant, &shards, range, limits)?, limits };
+    let mut parts = Parts::new(Signal::Logs, &ask.target, &limits.memory, sink)?;
+    for (shard, slice) in slices {
+        search.copy_all(shard, &shards[shard].logs.log_chunks(&slice.scan)?, &mut parts)?;
+    }
+    parts.finish()
+}
+
+struct Search<'a> {
+    selector: Selector,
+    hidden: Hidden,
+    limits: &'a FragmentLimits,
+}
+
+impl Search<'_> {
+    fn copy_all(&self, shard: usize, chunks: &LogChunks, parts: &mut Parts<'_, '_>) -> Result<()> {
+        let (count, mut windows) = (chunks.times().count(), Windows::new(false));
+        for at in 0..count {
+            self.limits.stop.check()?;
+            if let Some(reader) = cold::reader() {
+                windows.advance(&*reader, at..count, |window| {
+                    while let Some(at) = window.next_chunk() {
+                        // A chunk that cannot be announced fails again when it is read.
+                        drop(chunks.announce(at, &mut window.ahead));
+                    }
+                });
+            }
+            let chunk = chunks.chunk(at)?;
+            if !chunk.stretches().is_empty() && chunk.may_have_needles()? {
+                self.copy(shard, &chunk, parts)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn copy(&self, shard: usize, chunk: &LogChunk<'_>, parts: &mut Parts<'_, '_>) -> Result<()> {
+        let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
+        self.selector.narrow(chunk, &mut mask)?;
+        if mask.is_empty() {
+            return Ok(());
+        }
+        chunk.load_lines(&mask)?;
+        self.hidden.drop(shard, chunk, &mut mask)?;
+        let pipeline = &self.selector.pipeline;
+        let (metadata, mut labels) = (Metadata::of(chunk, pipeline.wanted()), EntryLabels::new(&self.limits.memory));
+        for stretch in chunk.stretches().iter().filter(|stretch| mask.count_in(stretch.positions.clone()) > 0) {
+            let Some(stream) = chunk.stream(stretch).labels() else { continue };
+            let slot = slot_of_key(parts.tenant, stream.as_bytes());
+            labels.begin_stream(stream);
+            for position in mask.iter_in(stretch.positions.clone()) {
+                metadata.begin_entry(chunk, position, &mut labels)?;
+                let row = chunk.row(position)?;
+                if pipeline.process(&mut text_of(row.body()?), &mut labels, row.time_ns())? {
+                    parts.push(slot, row)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
