@@ -1,8 +1,8 @@
-//! Companions share their blocks with data of another retention. They must not make the expiry of these blocks expensive.
+//! Companions and the audit trail share their blocks with data of another retention. They must not make the expiry of these blocks expensive.
 use std::sync::Arc;
 
 use trine_store::limits::Cutoffs;
-use trine_store::model::tenant::{Companion, is_companion};
+use trine_store::model::tenant::Companion;
 use trine_store::rows::{Block, RowScan, RowsView};
 use trine_store::shard::{CompactRequest, ShardView};
 
@@ -14,7 +14,7 @@ pub(super) fn without_usage<'t>(times: &[(&'t str, i64, i64)]) -> Vec<(&'t str, 
     times.iter().copied().filter(|(tenant, ..)| !tenant.ends_with(Companion::Usage.suffix())).collect()
 }
 
-/// The cold inputs of which only small sections remain, with that of a companion. A merge reads just these sections from the bucket.
+/// The cold inputs of which only small sections remain. A merge reads just these sections from the bucket.
 pub(super) fn remnants(view: &ShardView, request: &CompactRequest, cutoffs: &Cutoffs) -> Vec<Arc<Block>> {
     let cold = view.logs.blocks.iter().chain(&view.traces.blocks).filter(|block| block.is_cold());
     let inputs = cold.filter(|block| request.inputs.iter().any(|file| file == block.name()));
@@ -29,7 +29,7 @@ fn unexpired<'b>(block: &'b Block, cutoffs: &Cutoffs) -> Vec<(&'b str, u64)> {
 
 fn is_remnant(left: &[(&str, u64)], block_bytes: u64) -> bool {
     let bytes: u64 = left.iter().map(|(_, bytes)| bytes).sum();
-    bytes <= block_bytes / PART_MAX && left.iter().any(|(tenant, _)| is_companion(tenant))
+    bytes <= block_bytes / PART_MAX && !left.is_empty()
 }
 
 /// Reads a row of each remnant. A compaction that waited for the bucket would hold up all later ones of its shard.
@@ -51,9 +51,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_remnant_is_small_and_has_a_companion() {
+    fn a_remnant_is_small_but_not_empty() {
         assert!(is_remnant(&[("a~kept", 20), ("trine", 5)], 100));
-        assert!(!is_remnant(&[("a~kept", 26)], 100) && !is_remnant(&[("b", 1)], 100));
+        assert!(!is_remnant(&[("a~kept", 26)], 100) && is_remnant(&[("trine", 1)], 100));
         assert!(!is_remnant(&[], 100), "the footer is enough");
     }
 
