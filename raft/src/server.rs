@@ -33,7 +33,8 @@ use crate::wire::proto::raft_server;
 use crate::wire::{self, Malformed, VERSION, missing, proto};
 
 /// No message is bigger, either way: above [`crate::READ_BYTES_MAX`] and one entry, and above what a snapshot carries itself.
-pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
+/// The bounds of all tables in a snapshot of the metadata add up to about 44 MiB.
+pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// Pause after a snapshot could not be fetched.
 const FETCH_AGAIN: Duration = Duration::from_millis(500);
