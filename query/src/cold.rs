@@ -7,6 +7,9 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use trine_store::read_at::ReadAhead;
+use trine_store::rows::{LogChunk, LogChunks};
+
+use crate::error::Result;
 
 /// Bounds of one window. Two windows may be ahead of the reader.
 const WINDOW_CHUNKS_MAX: usize = 256;
@@ -67,6 +70,31 @@ pub fn report_miss() {
     if let Some(announce) = ON_MISS.take() {
         announce();
     }
+}
+
+/// Opens the chunks of lines that are needed in turn, and fetches cold ones ahead.
+pub(crate) fn in_turn(
+    chunks: &LogChunks,
+    is_needed: impl Fn(&LogChunk<'_>) -> Result<bool>,
+) -> impl Iterator<Item = Result<LogChunk<'_>>> {
+    let open = move |at| -> Result<_> {
+        let chunk = chunks.chunk(at)?;
+        Ok(is_needed(&chunk)?.then_some(chunk))
+    };
+    let (count, mut windows) = (chunks.times().count(), Windows::new(false));
+    (0..count).filter_map(move |at| {
+        if let Some(reader) = reader() {
+            windows.advance(&*reader, at..count, |window| {
+                while let Some(at) = window.next_chunk() {
+                    // A chunk that cannot be announced fails again when it is read.
+                    if chunks.is_cold(at) && matches!(open(at), Ok(Some(_))) {
+                        drop(chunks.announce(at, &mut window.ahead));
+                    }
+                }
+            });
+        }
+        open(at).transpose()
+    })
 }
 
 /// The chunks of a job that are fetched together.

@@ -8,11 +8,9 @@ use trine_store::rows::TraceId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::{Error, Result};
+use crate::savings::{KEEP_RULES_MAX, SHARE_ALL};
 
-/// The share of all traces, in millionths.
-const ALL_PPM: u32 = 1_000_000;
-/// Max rules of one fragment. [`Found::rules`] has a bit for each.
-pub(crate) const RULES_MAX: usize = 32;
+const _: () = assert!(KEEP_RULES_MAX <= u32::BITS as usize, "`Found::rules` has a bit for each rule");
 
 /// The traces whose first or last span starts in `start_ns <= t < end_ns`, and that a rule keeps.
 #[derive(Clone, PartialEq, Message)]
@@ -46,7 +44,7 @@ pub struct Rule {
 impl Rule {
     /// The hash is independent of the one that places the trace, so each shard has the same share.
     pub(crate) fn chooses(&self, id: &TraceId) -> bool {
-        xxh3_64(id) % u64::from(ALL_PPM) < u64::from(self.share_ppm)
+        xxh3_64(id) % u64::from(SHARE_ALL) < u64::from(self.share_ppm)
     }
 }
 
@@ -171,28 +169,31 @@ mod tests {
     #[test]
     fn the_messages_have_their_format() {
         let target = Target { tenant: "t".into(), shards: 2, cancellable: vec![3] };
-        let lines = LinesAsk { target, query: "q".into(), start_ns: 1, end_ns: 0 };
-        assert_eq!(
-            lines.encode_to_vec(),
-            b"\x0a\x0f\x0a\x01t\x10\x02\x1a\x08\x03\0\0\0\0\0\0\0\x12\x01q\x19\x01\0\0\0\0\0\0\0"
-        );
+        let time = |tag: u8, ns: i64| [&[tag][..], &ns.to_le_bytes()].concat();
+        let head = b"\x0a\x0f\x0a\x01t\x10\x02\x1a\x08\x03\0\0\0\0\0\0\0".as_slice();
+        let range = [time(0x19, 1), time(0x21, 2)].concat();
+        let lines = LinesAsk { target: target.clone(), query: "q".into(), start_ns: 1, end_ns: 2 };
+        assert_eq!(lines.encode_to_vec(), [head, b"\x12\x01q", &range].concat());
         let rules = vec![Rule { query: "q".into(), share_ppm: 1 }];
-        let traces = TracesAsk { rules, end_ns: 1, id: vec![7], ..TracesAsk::default() };
-        assert_eq!(traces.encode_to_vec(), b"\x12\x05\x0a\x01q\x10\x01\x21\x01\0\0\0\0\0\0\0\x2a\x01\x07");
-        let found = vec![Found { id_low: 7, rules: 1, ..Found::default() }];
-        let frame = Frame {
-            part: "p".into(),
-            found,
-            estimate: Some(Estimate { spans: 5, ..Estimate::default() }),
-            left_out: 0,
-        };
-        assert_eq!(frame.encode_to_vec(), b"\x0a\x01p\x12\x0b\x11\x07\0\0\0\0\0\0\0\x28\x01\x1a\x02\x10\x05");
+        let traces = TracesAsk { target: Some(target), rules, start_ns: 1, end_ns: 2, id: vec![7], is_lenient: true };
+        assert_eq!(
+            traces.encode_to_vec(),
+            [head, b"\x12\x05\x0a\x01q\x10\x01", &range, b"\x2a\x01\x07\x30\x01"].concat()
+        );
+        let found = vec![Found { id_high: 6, id_low: 7, start_ns: 1, end_ns: 2, rules: 1 }];
+        let estimate = Some(Estimate { traces: 4, spans: 5, bytes: 6, total_bytes: 7 });
+        let frame = Frame { part: "p".into(), found, estimate, left_out: 9 };
+        let rest = b"\x28\x01\x1a\x08\x08\x04\x10\x05\x18\x06\x20\x07\x20\x09";
+        assert_eq!(
+            frame.encode_to_vec(),
+            [&b"\x0a\x01p\x12\x26"[..], &time(0x09, 6), &time(0x11, 7), &range, rest].concat()
+        );
     }
 
     #[test]
     fn a_share_also_holds_for_ids_that_count_up() {
-        let rule = Rule { share_ppm: ALL_PPM / 100, ..Rule::default() };
+        let rule = Rule { share_ppm: SHARE_ALL / 100, ..Rule::default() };
         let chosen = (0..100_000_u128).filter(|id| rule.chooses(&id.to_be_bytes())).count();
-        assert!((850..1150).contains(&chosen), "{chosen}");
+        assert_eq!(chosen, 991, "about 1 %, and the same in each release");
     }
 }

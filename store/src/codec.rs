@@ -56,6 +56,16 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 /// Callers read short varints themselves. They are small enough to be inlined only while this function is not.
 #[inline(never)]
 pub fn leading_uvarint(bytes: &[u8]) -> Option<(u64, NonZeroUsize)> {
+    // Times and durations differ in length from row to row, so a branch for each byte is often mispredicted.
+    if let Some(word) = bytes.first_chunk().copied().map(u64::from_le_bytes)
+        && let ends @ 1.. = !word & 0x8080_8080_8080_8080
+    {
+        let own = word & (ends ^ (ends - 1));
+        let pairs = own & 0x007f_007f_007f_007f | (own & 0x7f00_7f00_7f00_7f00) >> 1;
+        let quads = pairs & 0x0000_3fff_0000_3fff | (pairs & 0x3fff_0000_3fff_0000) >> 2;
+        let value = quads & 0x0fff_ffff | (quads >> 32) << 28;
+        return Some((value, NonZeroUsize::new(ends.trailing_zeros() as usize / 8 + 1)?));
+    }
     let mut value = 0;
     for at in 0..VARINT_BYTES_MAX {
         let byte = *bytes.get(at)?;
@@ -217,6 +227,17 @@ mod tests {
             prop_assert_eq!(r.uvarint("u").unwrap(), u);
             prop_assert_eq!(r.ivarint("i").unwrap(), i);
             prop_assert!(r.is_empty());
+        }
+
+        #[test]
+        fn a_varint_of_each_length_ignores_the_bytes_behind_it(bits: u64, behind: [u8; 8], count in 0..=8usize) {
+            for value in (0..64).map(|shift| bits >> shift) {
+                let mut out = Vec::new();
+                put_uvarint(&mut out, value);
+                let len = NonZeroUsize::new(out.len()).unwrap();
+                out.extend(&behind[..count]);
+                prop_assert_eq!(leading_uvarint(&out), Some((value, len)));
+            }
         }
 
         #[test]

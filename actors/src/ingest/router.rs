@@ -167,6 +167,15 @@ impl Router {
         Ok(pieces.into_iter().map(|(shard, piece)| (shard, piece.part.into())).collect())
     }
 
+    /// The same for new lines or spans, which stay one part if they belong to one shard.
+    pub(crate) fn place_rows(&self, part: &Bytes) -> Result<Vec<(u32, Bytes)>, PlaceError> {
+        let meta = self.context.meta();
+        match PartRef::decode(part)?.shard_of_rows(&self.context.spreads(), |slot| meta.shard_of(slot))? {
+            Some(shard) => Ok(vec![(shard, part.clone())]),
+            None => self.divide(part),
+        }
+    }
+
     /// Whether a shard has a replica on a live node with room, so that its leader may move there.
     fn may_move(&self, shard: u32) -> bool {
         let (live, meta) = (self.context.live(), self.context.meta());

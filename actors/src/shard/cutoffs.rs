@@ -74,7 +74,11 @@ fn with_old_rows(view: &RowsView, wanted: &Cutoffs) -> Option<BTreeSet<Arc<str>>
     let heads = RowsView { blocks: Vec::new(), ..view.clone() };
     for tenant in heads.tenants().into_iter().filter(|tenant| wanted.of(tenant) > heads.cutoffs.of(tenant)) {
         let scan = RowScan { batch_rows_max: 1, ..RowScan::new(&tenant, i64::MIN, wanted.of(&tenant)) };
-        if !tenants.contains(&tenant) && heads.scan(&scan).ok()?.next_batch().ok()?.is_some() {
+        // A scan of spans that finds nothing has joined all traces of the heads.
+        if !tenants.contains(&tenant)
+            && heads.may_be_in_heads(&scan)
+            && heads.scan(&scan).ok()?.next_batch().ok()?.is_some()
+        {
             tenants.insert(tenant);
         }
     }

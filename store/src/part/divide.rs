@@ -65,6 +65,18 @@ impl PartRef<'_> {
         Ok(true)
     }
 
+    /// The shard of a part of lines or spans, if one has them all. That costs far less than [`Self::divide`].
+    pub fn shard_of_rows(&self, spreads: &Spreads, shard_of: impl Fn(Slot) -> u32) -> Result<Option<u32>, PlaceError> {
+        let (mut rows, mut first) = (RowsBody::new(self.body, self.defs.len() as u32)?, None);
+        while let Some(row) = rows.next_row()? {
+            let shard = shard_of(self.slot_of_row(&row, &rows.shapes[row.shape as usize], spreads)?);
+            if *first.get_or_insert(shard) != shard {
+                return Ok(None);
+            }
+        }
+        Ok(first)
+    }
+
     /// Makes one part for each shard that has facts of this one. Equal parts give equal pieces.
     pub fn divide(
         &self,

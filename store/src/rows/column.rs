@@ -249,7 +249,10 @@ impl Column {
     /// Checks that strings are UTF-8.
     fn check_blobs(&self, value_type: ValueType) -> Result<(), Error> {
         let (Self::Blobs(blobs) | Self::Dict(blobs, _)) = self else { return Ok(()) };
-        if value_type == ValueType::Str && blobs.iter().any(|b| std::str::from_utf8(b).is_err()) {
+        if value_type == ValueType::Str
+            && !blobs.bytes.is_ascii()
+            && blobs.iter().any(|b| std::str::from_utf8(b).is_err())
+        {
             return Err(Error::Invalid { what: "string column", at: 0 });
         }
         Ok(())

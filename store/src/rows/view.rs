@@ -180,6 +180,11 @@ impl RowsView {
         )
     }
 
+    /// Whether the heads may have rows in the scan's time range. Reads no rows.
+    pub fn may_be_in_heads(&self, scan: &RowScan) -> bool {
+        self.in_heads(&scan.tenant).any(|source| scan.overlaps(source.times()))
+    }
+
     /// Lists the chunks with spans that overlap the scan's time range, to be read by column. Reads no rows.
     pub fn span_chunks(&self, scan: &RowScan) -> Result<SpanChunks> {
         let sources = (self.sections(scan, ALL_TIMES)?, self.in_heads(&scan.tenant).map(SpanSource::from));

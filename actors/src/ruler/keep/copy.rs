@@ -236,7 +236,7 @@ impl<'a> Job<'a> {
         *count += u64::from(head.facts_count);
         self.copied.traces += found.len() as u64;
         self.found.extend(found);
-        self.parts.extend(self.copier.router.divide(&part).map_err(passing)?);
+        self.parts.extend(self.copier.router.place_rows(&part).map_err(passing)?);
         let bytes: usize = self.parts.iter().map(|(_, part)| part.len()).sum();
         if bytes >= WRITE_BYTES { self.write().await } else { Ok(()) }
     }

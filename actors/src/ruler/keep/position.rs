@@ -80,9 +80,12 @@ pub(super) async fn write(
     let view = context.handles().get(&shard).ok_or(RegisterError::NotLeader)?.view();
     // A shard keeps its first slot through all splits.
     let slot = view.share().map_or(0, |share| share.slots().first);
-    let key = [PREFIX.as_slice(), &rule.to_le_bytes()].concat().into();
-    let change = RegisterChange { key, slot, replaces: replaced.version, value };
+    let change = RegisterChange { key: key_of(rule), slot, replaces: replaced.version, value };
     ClusterRegisters::new(context.clone()).write(shard, change).await.map(drop)
+}
+
+fn key_of(rule: u64) -> Bytes {
+    [PREFIX.as_slice(), &rule.to_le_bytes()].concat().into()
 }
 
 #[cfg(test)]
@@ -94,6 +97,7 @@ mod tests {
         let position = Position::default().moved_to(2).moved_to(258);
         let bytes = *b"\x01\x02\0\0\0\0\0\0\0\x02\x01\0\0\0\0\0\0";
         assert_eq!((&position.encode()[..], Position::decode(&bytes)), (&bytes[..], Some(position)));
+        assert_eq!(key_of(7)[..], *b"\x80\x02\x07\0\0\0\0\0\0\0");
         assert_eq!([258, 514].map(|end_ms| position.share_of(end_ms)), [1.0, 0.5]);
         for (at, bits) in (0..bytes.len()).flat_map(|at| (1..=u8::MAX).map(move |bits| (at, bits))) {
             let mut changed = bytes;

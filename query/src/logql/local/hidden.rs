@@ -8,7 +8,7 @@ use trine_store::rows::{LogChunk, Mask, RowScan, StreamStats, Stretch};
 use trine_store::shard::ShardView;
 
 use super::deletion::Deletion;
-use crate::cold::{self, Windows};
+use crate::cold;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::logql::pipeline::EntryLabels;
@@ -96,17 +96,9 @@ impl Hidden {
     ) -> Result<(Vec<StreamStats>, u64)> {
         let chunks = shard.logs.log_chunks(scan)?;
         let (mut streams, mut chunks_count) = (BTreeMap::new(), 0);
-        let (count, mut windows) = (chunks.times().count(), Windows::new(false));
-        for at in 0..count {
+        for chunk in cold::in_turn(&chunks, |_| Ok(true)) {
             self.limits.stop.check()?;
-            if let Some(reader) = cold::reader() {
-                windows.advance(&*reader, at..count, |window| {
-                    while let Some(at) = window.next_chunk() {
-                        drop(chunks.announce(at, &mut window.ahead));
-                    }
-                });
-            }
-            let chunk = chunks.chunk(at)?;
+            let chunk = chunk?;
             let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
             chunk.drop_repeats(&mut mask)?;
             self.drop(number, &chunk, &mut mask)?;

@@ -10,7 +10,7 @@ use super::hidden::Hidden;
 use super::metadata::Metadata;
 use super::rounds;
 use super::select::Selector;
-use crate::cold::{self, Windows};
+use crate::cold;
 use crate::error::{Error, Result};
 use crate::fragment::filter::Filter;
 use crate::fragment::set::ValueSet;
@@ -80,18 +80,9 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn copy_all(&self, shard: usize, chunks: &LogChunks, parts: &mut Parts<'_, '_>) -> Result<()> {
-        let (count, mut windows) = (chunks.times().count(), Windows::new(false));
-        for at in 0..count {
+        for chunk in cold::in_turn(chunks, |chunk| Ok(!self.selector.rules_out(chunk)?)) {
             self.limits.stop.check()?;
-            if let Some(reader) = cold::reader() {
-                windows.advance(&*reader, at..count, |window| {
-                    while let Some(at) = window.next_chunk() {
-                        // A chunk that cannot be announced fails again when it is read.
-                        drop(chunks.announce(at, &mut window.ahead));
-                    }
-                });
-            }
-            let chunk = chunks.chunk(at)?;
+            let chunk = chunk?;
             if !chunk.stretches().is_empty() && chunk.may_have_needles()? {
                 self.copy(shard, &chunk, parts)?;
             }

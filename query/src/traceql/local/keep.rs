@@ -11,8 +11,9 @@ use crate::cold::{self, Windows};
 use crate::error::{Error, Result};
 use crate::fragment::{FragmentLimits, Sink};
 use crate::keep::parts::{Encoded, Parts};
-use crate::keep::{Estimate, Found, Frame, RULES_MAX, Rule, TracesAsk};
+use crate::keep::{Estimate, Found, Frame, Rule, TracesAsk};
 use crate::memory::Exceeded;
+use crate::savings::KEEP_RULES_MAX;
 use crate::traceql::columns::Selector;
 use crate::traceql::conditions;
 use crate::traceql::eval::Plan;
@@ -81,7 +82,7 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(ask: &'a TracesAsk, tenant: &'a str, view: Arc<ShardView>, limits: &'a FragmentLimits) -> Result<Self> {
-        if ask.rules.len() > RULES_MAX {
+        if ask.rules.len() > KEEP_RULES_MAX {
             return Err(Error::Corrupt { what: "TraceQL message", reason: "too many keep rules".to_owned() });
         }
         let queries = ask.rules.iter().map(|rule| parse(&rule.query)).collect::<Result<Vec<_>>>()?;
