@@ -20,6 +20,8 @@ pub struct ApiConfig {
     pub series_cache_bytes: usize,
     /// Memory for the sums of metrics with delta temporality.
     pub deltas_bytes_max: usize,
+    /// Memory for the tables of usage of all tenants.
+    pub usage_bytes_max: usize,
     /// Largest compressed remote write body.
     pub remote_write_bytes_max: usize,
     /// Largest decoded remote write body.
@@ -95,6 +97,7 @@ impl Default for ApiConfig {
             audit_reads: false,
             inflight_bytes_max: 512 * MIB,
             series_cache_bytes: 16 * MIB,
+            usage_bytes_max: 32 * MIB,
             deltas_bytes_max: 512 * MIB,
             remote_write_bytes_max: 32 * MIB,
             remote_write_decoded_bytes_max: 32 * MIB,

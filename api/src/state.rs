@@ -89,6 +89,7 @@ impl Api {
         let budget = Budget::new(config.inflight_bytes_max);
         let registry = Registry::default();
         let series_cache = SeriesCache::new(config.series_cache_bytes);
+        let notes = Notes::new(config.usage_bytes_max);
         let deltas = Deltas::new(config.deltas_bytes_max);
         Self(Arc::new(Inner {
             backend,
@@ -109,7 +110,7 @@ impl Api {
             configs: LimitedConfigs::default(),
             tails: Places::default(),
             running: RunningQueries::default(),
-            notes: Notes::default(),
+            notes,
             last_refusals: LastRefusals::default(),
             ledger_rows: Latest::default(),
         }))

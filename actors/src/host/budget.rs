@@ -45,6 +45,8 @@ pub struct Shares {
     pub series_cache: u64,
     /// Sums of metrics with delta temporality.
     pub deltas: u64,
+    /// Selectors of queries and rules that are not stored yet.
+    pub usage: u64,
     /// Alerts and recorded series that rules keep from one evaluation to the next.
     pub rules: u64,
     /// Buffers of the uploads to a bucket, and of the downloads from it.
@@ -75,6 +77,7 @@ impl Shares {
             requests: budget_bytes / 8,
             series_cache: (budget_bytes / 32).min(512 << 20),
             deltas: budget_bytes / 8,
+            usage: (budget_bytes / 32).min(32 << 20),
             rules: (budget_bytes / 5).max(64 << 20),
             transfers: budget_bytes / 32,
             cold: budget_bytes / 32,

@@ -17,13 +17,9 @@ use self::table::{Bounds, Note, Run, Sheet, Table};
 pub(crate) const HOUR_MS: i64 = 3_600_000;
 const TENANT: Bounds = Bounds { notes: 10_000, bytes: 8 << 20 };
 const TENANTS_MAX: usize = 10_000;
-/// Memory of the tables of all tenants.
-const BYTES_MAX: usize = 32 << 20;
-/// Part of it that only small tables may take, and the size of those.
-const RESERVE_BYTES: usize = 8 << 20;
+/// Only tables of this size may take the last quarter of the memory.
 const SMALL_BYTES: usize = 256 << 10;
-/// Memory of the known queries of all tenants, and of one without its places.
-const KNOWN_BYTES_MAX: usize = 4 << 20;
+/// Memory of a known query without its places. All of them may take an eighth as much as the tables.
 const KNOWN_BYTES: usize = 64;
 
 /// A reader, as in [`trine_protocol::usage::Reader`].
@@ -63,6 +59,7 @@ struct Tenant {
 struct State {
     tenants: HashMap<String, Tenant>,
     bytes: usize,
+    bytes_max: usize,
     known_bytes: usize,
     /// Time of the last read whose tenant found no room.
     overflow_ms: i64,
@@ -83,10 +80,13 @@ impl State {
         }
         let tenant = self.tenants.entry(name.to_owned()).or_default();
         let others = self.bytes - tenant.table.bytes;
-        let free = BYTES_MAX - others;
+        let free = self.bytes_max - others;
         add(
             tenant,
-            Bounds { bytes: free.saturating_sub(RESERVE_BYTES).clamp(SMALL_BYTES, TENANT.bytes).min(free), ..TENANT },
+            Bounds {
+                bytes: free.saturating_sub(self.bytes_max / 4).clamp(SMALL_BYTES, TENANT.bytes).min(free),
+                ..TENANT
+            },
         );
         self.bytes = others + tenant.table.bytes;
     }
@@ -100,7 +100,7 @@ impl State {
     }
 
     fn learn(&mut self, tenant: &str, hash: u64, notes: Vec<Note>, now_ms: i64) {
-        if self.known_bytes > KNOWN_BYTES_MAX {
+        if self.known_bytes > self.bytes_max / 8 {
             self.tenants.values_mut().for_each(|tenant| tenant.known = HashMap::new());
             self.known_bytes = 0;
         }
@@ -111,7 +111,7 @@ impl State {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Notes {
     state: Mutex<State>,
     /// Time from which all nodes are known to note their queries.
@@ -121,6 +121,11 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        let state = Mutex::new(State { bytes_max, ..State::default() });
+        Self { state, since_ms: OnceLock::new(), news: Notify::new() }
+    }
+
     /// Notes a query of one tenant, or of several as `a|b`.
     pub(crate) fn note(&self, tenants: &str, who: Who<'_>, language: Language, text: &str, now_ms: i64) {
         let texts = [who.kind, who.name, text];

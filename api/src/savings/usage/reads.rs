@@ -61,7 +61,9 @@ impl Reads {
         let table = off_thread(move || Ok(with_new_rules(table, &node, &tenant))).await?;
         if table.overflow_ms > 0 {
             let days = counted((api.now_ms() - table.overflow_ms) / DAY_MS + 1, "day[s]");
-            doubts.push(format!("a table of selectors overflowed less than {days} ago, so readers may be missing"));
+            doubts.push(format!(
+                "a table of selectors overflowed or was unreadable less than {days} ago, so readers may be missing"
+            ));
         }
         // The runs of living nodes include tables that a missing shard may have, or that the size limit has deleted.
         let since_ms = since_ms.max(api.ingest().room_from_ms(Signal::Logs));
@@ -106,6 +108,13 @@ pub(crate) async fn readers(
     // A missing shard is a doubt, and no error.
     let ctx = QueryContext { strict: false, ..ctx.clone() };
     let mut reads = Reads::gather(api, &ctx, RECENT_MS).await?;
+    // A keep rule makes no line worth storing, so reports leave it out. But its traces would lose their lines.
+    for rule in api.savings().of(&ctx.tenant).iter().flat_map(|own| &own.keep) {
+        let (name, Some(query)) = (format!("{} of trine keep", rule.name), &rule.logs) else { continue };
+        for note in Who::rule(&name).notes(&ctx.tenant, Language::LogQl, query, api.now_ms()) {
+            reads.table.add(note, MERGED);
+        }
+    }
     let asker = Asker { scatter: &answering(api, &reads.completeness), ctx: &briefly(&ctx) };
     let window = (api.now_ms() - RECENT_MS, api.now_ms() + DAY_MS);
     let (stored, mut names) = (stored_labels(asker, &data, window).await, Names::new());
@@ -123,9 +132,9 @@ pub(crate) async fn readers(
             let has_rule = notes.iter().any(|note| note.kind == "rule");
             let finds = |read: &[Matcher]| {
                 let Some(members) = &members else { return true };
-                // An alert may wait for data that do not exist yet.
-                let awaits = || stored.as_ref().is_some_and(Vec::is_empty) || !members.of_services(read).is_empty();
-                !members.select(read).is_empty() || has_rule && awaits()
+                // An alert may wait for data that do not exist yet, and the streams of any reader may have expired.
+                let awaits = has_rule && stored.as_ref().is_some_and(Vec::is_empty);
+                awaits || !members.select(read).is_empty() || !members.of_services(read).is_empty()
             };
             if finds_name && may_read(matchers, &data, finds) {
                 tally.add(&notes);

@@ -8,13 +8,16 @@ use futures::{StreamExt, stream};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{debug, warn};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{observes, stored};
 use crate::state::Api;
 use crate::state::notes::HOUR_MS;
 use crate::state::notes::table::Sheet;
 
-const FILE: &str = "usage.json";
+const FILE: &str = "usage.state";
+/// Magic number and version of the file (`docs/formats/usage.md`).
+const HEAD: &[u8] = b"TRNU\x01";
 const EVERY: Duration = Duration::from_millis(HOUR_MS as u64);
 const RETRY_PAUSE: Duration = Duration::from_secs(300);
 /// Delay of the first table of a tenant that was idle.
@@ -40,7 +43,7 @@ pub struct Recorder {
 impl Recorder {
     pub fn start(api: &Api, data_dir: &Path) -> Self {
         let file = data_dir.join(FILE);
-        match read(&file) {
+        match std::fs::read(&file).and_then(|bytes| decode(&bytes)) {
             Ok(left) => left.into_iter().for_each(|(tenant, sheet)| api.notes().inherit(&tenant, sheet, api.now_ms())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
@@ -121,20 +124,44 @@ async fn store(api: &Api, tenant: String, goes_on: bool) -> bool {
     outcome.is_ok()
 }
 
-fn read(file: &Path) -> io::Result<Left> {
-    Ok(serde_json::from_slice(&std::fs::read(file)?)?)
+fn encode(left: &Left) -> io::Result<Vec<u8>> {
+    let json = serde_json::to_vec(left)?;
+    Ok([HEAD, &xxh3_64(&json).to_le_bytes(), &json].concat())
 }
 
-/// Writes the file, or removes it if nothing is left. Half a file is no JSON, and claims no observed time.
+fn decode(bytes: &[u8]) -> io::Result<Left> {
+    let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
+    let rest = bytes.strip_prefix(HEAD).ok_or_else(|| invalid("unknown magic number or version"))?;
+    let checked = rest.split_first_chunk().filter(|(sum, json)| u64::from_le_bytes(**sum) == xxh3_64(json));
+    Ok(serde_json::from_slice(checked.ok_or_else(|| invalid("wrong checksum"))?.1)?)
+}
+
+/// Writes the file, or removes it if nothing is left. Half a file fails its checksum, and claims no observed time.
 async fn replace(file: PathBuf, left: Left) {
     let change = move || -> io::Result<()> {
         match left.is_empty() {
             true if file.exists() => std::fs::remove_file(file),
             true => Ok(()),
-            false => std::fs::write(file, serde_json::to_vec(&left)?),
+            false => std::fs::write(file, encode(&left)?),
         }
     };
     if let Ok(Ok(Err(error))) = timeout(DISK_PATIENCE, spawn_blocking(change)).await {
         warn!(%error, file = FILE, "the usage report may lack the last reads of this node");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_has_its_format_and_all_damage_is_noticed() {
+        let fixture = include_bytes!("../../../tests/fixtures/usage-v1.state");
+        assert_eq!(decode(fixture).unwrap()["t"].notes[0].count, 60);
+        for at in 0..fixture.len() {
+            let mut flipped = *fixture;
+            flipped[at] ^= 1;
+            assert!(decode(&flipped).is_err() && decode(&fixture[..at]).is_err(), "{at}");
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 use trine_query::logql::{self, Direction, LogQuery, LogValue};
 use trine_query::memory::Charge;
 use trine_query::scatter::{Completeness, QueryContext};
@@ -117,12 +118,14 @@ impl<'a> Loader<'a> {
         Self { api, ctx, since_ms, table: Table::default(), completeness: Completeness::default(), held }
     }
 
-    /// Merges the JSON of some sheets.
+    /// Merges the JSON of some sheets. An unreadable one counts as an overflow, so summaries keep the doubt.
     pub(super) async fn add(&mut self, sheets: Vec<Vec<u8>>) -> trine_query::Result<()> {
         let (mut table, since_ms) = (std::mem::take(&mut self.table), self.since_ms);
+        let (tenant, overflow_ms) = (self.ctx.tenant.clone(), self.api.now_ms());
         self.table = off_thread(move || {
             for json in sheets {
-                table.merge(decode(&json)?, since_ms, MERGED);
+                let sheet = decode(&tenant, &json).unwrap_or(Sheet { overflow_ms, ..Sheet::default() });
+                table.merge(sheet, since_ms, MERGED);
             }
             Ok(table)
         })
@@ -133,7 +136,7 @@ impl<'a> Loader<'a> {
     /// Returns the newest mark.
     pub(super) async fn mark(&mut self) -> trine_query::Result<Option<Mark>> {
         let lines = self.newest(MARK, to_ns(self.since_ms)..to_ns(self.api.now_ms() + DAY_MS), 1).await?;
-        lines.first().map(|(_, json)| decode(json)).transpose()
+        Ok(lines.first().and_then(|(_, json)| decode(&self.ctx.tenant, json)))
     }
 
     /// Merges the mark's summary, and the tables from there up to a time.
@@ -174,7 +177,6 @@ impl<'a> Loader<'a> {
     }
 }
 
-fn decode<T: DeserializeOwned>(json: &[u8]) -> trine_query::Result<T> {
-    let corrupt = |reason| trine_query::Error::Corrupt { what: "table of selectors", reason };
-    serde_json::from_slice(json).map_err(|error| corrupt(error.to_string()))
+fn decode<T: DeserializeOwned>(tenant: &str, json: &[u8]) -> Option<T> {
+    serde_json::from_slice(json).inspect_err(|error| warn!(%error, tenant, "a line of usage is unreadable")).ok()
 }

@@ -84,6 +84,39 @@ async fn summaries_count_each_read_once_and_forget_it_after_90_days() {
     assert_eq!([count(&api, "daily").await, count(&api, "only_70").await, count(&api, "only_69").await], [100, 1, 0]);
     let reads = gather(&api).await;
     assert_eq!((reads.table.notes.len(), reads.observed_ms), (91, KEPT_MS));
+    assert_eq!(reads.doubts, [""; 0]);
+}
+
+#[tokio::test]
+async fn an_unreadable_line_is_a_lasting_doubt_and_the_other_reads_stay() {
+    let api = start(&cluster());
+    read(&api, "up");
+    assert!(store_all(&api, false).await);
+    for kind in [stored::TABLE, stored::MARK] {
+        stored::append(&api, "t", kind, &["no JSON".into()]).await.unwrap();
+    }
+    for _ in 0..2 {
+        assert_eq!(count(&api, "up").await, 1);
+        assert!(gather(&api).await.doubts[0].contains("unreadable"));
+        NOW_MS.set(NOW_MS.get() + DAY_MS);
+        stored::summarise(&api, "t").await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_running_node_stores_its_first_reads_early_and_the_others_within_an_hour() {
+    let (cluster, dir) = (cluster(), trine_test_kit::memory_dir());
+    let api = start(&cluster);
+    let _recorder = Recorder::start(&api, dir.path());
+    for (minutes, stored) in [(6, 1), (10, 1), (45, 3)] {
+        read(&api, "up");
+        NOW_MS.set(NOW_MS.get() + minutes * 60_000);
+        tokio::time::pause();
+        tokio::time::sleep(std::time::Duration::from_secs(60 * minutes as u64)).await;
+        tokio::time::resume();
+        // Another process sees only stored reads.
+        assert_eq!(count(&start(&cluster), "up").await, stored);
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! Counts, bounds and the observed time of tables.
 use super::*;
 
+const BYTES_MAX: usize = 32 << 20;
+
 fn read(notes: &Notes, tenants: &str, query: &str) {
     notes.note(tenants, Who::rule("r"), Language::PromQl, query, 7);
 }
@@ -11,7 +13,7 @@ fn counts(notes: &Notes, tenant: &str) -> Vec<u64> {
 
 #[test]
 fn reads_during_a_write_stay_for_the_next_table() {
-    let notes = Notes::default();
+    let notes = Notes::new(BYTES_MAX);
     notes.begin(1);
     ["a", "a", "sum(a)", "b{__tenant_id__=`t`}"].iter().for_each(|query| read(&notes, "t|u", query));
     assert_eq!((counts(&notes, "t"), counts(&notes, "u")), (vec![3, 1], vec![3]));
@@ -30,7 +32,7 @@ fn reads_during_a_write_stay_for_the_next_table() {
 
 #[test]
 fn values_of_labels_never_fill_a_table_but_names_do() {
-    let notes = Notes::default();
+    let notes = Notes::new(BYTES_MAX);
     for number in 0..=TENANT.notes {
         read(&notes, "values", &format!("a{{pod=`{number}`}}"));
         read(&notes, "names", &format!("a{number}"));
@@ -41,7 +43,7 @@ fn values_of_labels_never_fill_a_table_but_names_do() {
 
 #[test]
 fn all_tenants_together_have_a_bound() {
-    let notes = Notes::default();
+    let notes = Notes::new(BYTES_MAX);
     let large = Who::rule("r").notes("t", Language::PromQl, &"a".repeat(8000), 7);
     (0..=TENANTS_MAX).for_each(|tenant| notes.lock().learn(&tenant.to_string(), 1, large.clone(), 7));
     assert!((BYTES_MAX - 9000..=BYTES_MAX).contains(&notes.lock().bytes));
