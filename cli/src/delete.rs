@@ -151,7 +151,7 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
         }
     }
     if !has_deleted && !new.dry_run {
-        let advice = "check the query, the times and --tenant, or see `trine delete list`";
+        let advice = "check the query, the times and --tenant, or see `trine delete list`; expired lines and spans need --expired";
         return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}")));
     }
     Ok(())

@@ -115,7 +115,8 @@ impl Point {
             known.push(LaterDeletion { id, time_ms, signal, tenant: tenant.to_owned(), query, is_skipped });
             is_skipped
         };
-        for request in lines.into_values() {
+        let (repeats, requests): (Vec<_>, Vec<_>) = lines.into_values().partition(LineDelete::is_repeat);
+        for request in requests {
             if tables.line_deletes.get(request.id).is_none() {
                 let shown = match request.traces().map(|traces| traces.ids.len()) {
                     Some(1) => "1 trace".to_owned(),
@@ -128,6 +129,7 @@ impl Point {
                 Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
             }
         }
+        repeats.into_iter().for_each(|repeat| Arc::make_mut(&mut tables.line_deletes).adopt_repeat(repeat));
         // A backfill has deleted results only to write them anew, and the restore does not repeat that half.
         search.series.retain(|id, _| id >> RANDOM_BITS != BACKFILL_ID >> RANDOM_BITS);
         for (id, (time_ms, mut delete)) in search.series {

@@ -26,9 +26,12 @@ pub struct Erasure {
 
 impl Cluster {
     /// Returns the bounds of a deletion whose removal begins at `due_ms`.
-    pub fn erasure(&self, signal: Signal, due_ms: u64) -> Erasure {
+    pub fn erasure(&self, tenant: &str, signal: Signal, due_ms: u64) -> Erasure {
         let meta = self.context.meta();
-        let disks_ms = due_ms.saturating_add(STEPS_MS).saturating_add(self.rewrite_ms(signal));
+        // A late kept copy takes a second round.
+        let rounds =
+            1 + u64::from(meta.savings.of(tenant).is_some_and(|own| own.has_kept) && signal != Signal::Metrics);
+        let disks_ms = due_ms.saturating_add(STEPS_MS.saturating_add(self.rewrite_ms(signal)).saturating_mul(rounds));
         let live = self.context.live();
         let down = meta.nodes.values().filter(|node| !live.contains_key(&node.id));
         let mut outside = copies_outside(&meta, signal);
@@ -39,7 +42,9 @@ impl Cluster {
     /// Names the nodes that have yet to erase the traces of a request, once its blocks are rewritten.
     pub fn unwiped_nodes(&self, request: &LineDelete) -> Vec<String> {
         let meta = self.context.meta();
-        meta.nodes.values().filter(|node| meta.awaits_wipe(request, node.id)).map(|node| node.name.clone()).collect()
+        let awaits =
+            |node| meta.line_deletes.open_repeats(request).chain([request]).any(|one| meta.awaits_wipe(one, node));
+        meta.nodes.values().filter(|node| awaits(node.id)).map(|node| node.name.clone()).collect()
     }
 
     /// The time that this node needs to rewrite all its blocks of a signal. Each is read twice.

@@ -22,6 +22,7 @@ use crate::host::clock::unix_ms;
 use crate::host::healing::{Kind, QUARANTINE_DIR, Record};
 use crate::meta::{self, Command, LineDeleteChange, LineDeleteState};
 use crate::reconciler::salvage;
+use crate::retention::copies::{has_traces, repeat_of};
 use crate::rpc::{answer, proto};
 use crate::shard::{ShardHandle, WorkError, directory, is_file_of};
 
@@ -39,6 +40,8 @@ enum Hindrance {
     Busy(u32),
     #[error("a backup is running")]
     Backup,
+    #[error("their late kept copies are still being removed")]
+    Copies,
     #[error("a replica or the archive of backups still needs old segments of the write-ahead log")]
     Log,
     #[error("{} may have them; remove it if it is a snapshot or in quarantine, and nobody needs it", .0.display())]
@@ -206,9 +209,35 @@ async fn report(context: &NodeContext, id: u64, newest: u64, wiped_ms: u64) -> R
     if let Some(path) = found.pop() {
         return Err(Hindrance::Kept(path));
     }
+    delete_late_copies(context, id).await?;
     let to = LineDeleteState::Wiping { wiped: [(context.node_id(), newest)].into() };
     context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Advance { id, to })).await?;
     info!(id, "erased the traces of a delete request from this node");
+    Ok(())
+}
+
+/// Repeats a request if a kept copy has come after its removal began. The request then waits for that repeat.
+async fn delete_late_copies(context: &NodeContext, id: u64) -> Result<(), Hindrance> {
+    let meta = context.meta();
+    let Some(request) = meta.line_deletes.get(id).filter(|request| !request.is_repeat()) else { return Ok(()) };
+    if meta
+        .line_deletes
+        .open_repeats(request)
+        .any(|repeat| repeat.is_in_shards() || meta.awaits_wipe(repeat, context.node_id()))
+    {
+        return Err(Hindrance::Copies);
+    }
+    let repeat = repeat_of(request);
+    for held in replicas(context) {
+        let Some(handle) = handle_of(context, held)? else { continue };
+        let (view, request, memory) = (handle.view(), repeat.clone(), context.budget.queries.account());
+        let search = tokio::task::spawn_blocking(move || has_traces(view.without_lost().traces, &request, &memory));
+        // A search may fail because it finds too much, and a needless repeat only costs time.
+        if search.await.map_err(io::Error::other)?.unwrap_or(true) {
+            context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Request(repeat))).await?;
+            break;
+        }
+    }
     Ok(())
 }
 

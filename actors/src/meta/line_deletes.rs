@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use trine_store::limits::{DeleteLines, DeleteTraces};
+use trine_store::model::tenant::Companion;
 use trine_store::model::{STORED_TENANT_BYTES_MAX, Signal};
 
 use super::command::Reply;
@@ -85,12 +86,23 @@ impl LineDelete {
         }
     }
 
+    /// Whether it repeats another request for the kept copies that came too late for it.
+    pub(crate) fn is_repeat(&self) -> bool {
+        Companion::split(&self.tenant).is_some()
+    }
+
+    pub(crate) fn is_repeat_of(&self, first: &Self) -> bool {
+        self.made_ms == first.made_ms
+            && Companion::split(&self.tenant) == Some((&first.tenant, Companion::Kept))
+            && self.query == first.query
+    }
+
     fn bytes(&self) -> usize {
         self.query.len() + RECORD_BYTES
     }
 
     /// Whether shards may still know it. Until then it can be cancelled.
-    fn is_in_shards(&self) -> bool {
+    pub(crate) fn is_in_shards(&self) -> bool {
         !matches!(self.state, LineDeleteState::Wiping { .. } | LineDeleteState::Processed)
     }
 
@@ -139,6 +151,10 @@ impl LineDeletes {
         self.requests.iter().find(|request| request.id == id)
     }
 
+    pub(crate) fn open_repeats(&self, first: &LineDelete) -> impl Iterator<Item = &LineDelete> {
+        self.requests.iter().filter(move |request| request.is_open() && request.is_repeat_of(first))
+    }
+
     /// The requests to delete traces whose cancel window is over.
     pub(crate) fn removed_traces(&self) -> impl Iterator<Item = DeleteLines> {
         use LineDeleteState::{Cancelled, Hidden, Hiding};
@@ -154,6 +170,16 @@ impl LineDeletes {
     /// Adds a request to the tables of a restore. The old cluster has checked it.
     pub(crate) fn adopt(&mut self, request: LineDelete) {
         self.requests.insert(self.requests.partition_point(|known| known.made_ms <= request.made_ms), request);
+    }
+
+    /// The same for a repeat. It is cancelled if its request is, or can still be: that request then covers all copies itself.
+    pub(crate) fn adopt_repeat(&mut self, repeat: LineDelete) {
+        use LineDeleteState::{Cancelled, Hidden, Hiding};
+        if self.get(repeat.id).is_none() {
+            let first = self.requests.iter().find(|first| repeat.is_repeat_of(first));
+            let is_needless = first.is_some_and(|first| matches!(first.state, Hiding | Hidden | Cancelled));
+            self.adopt(LineDelete { state: if is_needless { Cancelled } else { Hiding }, ..repeat });
+        }
     }
 
     /// Forgets the reports of another cluster's nodes, in the tables of a restore.
@@ -179,7 +205,9 @@ impl LineDeletes {
             }
         }
         let wiping = self.requests.iter().filter(|request| matches!(request.state, LineDeleteState::Wiping { .. }));
-        if new.signal() == Signal::Traces && wiping.map(LineDelete::bytes).sum::<usize>() > WIPING_BYTES_MAX {
+        // A wiping request may wait for its repeat in the companion.
+        let needs_room = new.signal() == Signal::Traces && !new.is_repeat();
+        if needs_room && wiping.map(LineDelete::bytes).sum::<usize>() > WIPING_BYTES_MAX {
             return Err(Refusal::WipesFull);
         }
         let open = || self.requests.iter().filter(|request| request.is_in_shards()).chain([&new]);
@@ -188,7 +216,7 @@ impl LineDeletes {
         {
             return Err(Refusal::LineDeletesFull { whose: "the tenant".to_owned(), bytes_max: TENANT_OPEN_BYTES_MAX });
         }
-        if open().map(LineDelete::bytes).sum::<usize>() > OPEN_BYTES_MAX {
+        if !new.is_repeat() && open().map(LineDelete::bytes).sum::<usize>() > OPEN_BYTES_MAX {
             return Err(Refusal::LineDeletesFull { whose: "all tenants".to_owned(), bytes_max: OPEN_BYTES_MAX });
         }
         self.requests.push(LineDelete { state: LineDeleteState::Hiding, ..new });
@@ -385,7 +413,19 @@ mod tests {
             [Hidden, removing([]), wiping].into_iter().for_each(|to| table.advance(id, to));
         }
         assert_eq!(table.request(traces(33)), Err(Refusal::WipesFull));
+        table.request(LineDelete { id: 34, tenant: Companion::Kept.of("t"), ..traces(0) }).unwrap();
+        assert_eq!([traces(0), request(0, "t", 1)].map(|first| table.open_repeats(&first).count()), [1, 0]);
         table.request(request(33, "t", QUERY_BYTES_MAX)).unwrap();
+    }
+
+    #[test]
+    fn a_restore_needs_a_repeat_only_if_the_removal_of_its_request_has_begun() {
+        for (state, expected) in [(Cancelled, Cancelled), (Hiding, Cancelled), (removing([1]), Hiding)] {
+            let (mut table, first) = (LineDeletes::default(), request(1, "t", 1));
+            table.adopt(LineDelete { state, ..first.clone() });
+            table.adopt_repeat(LineDelete { id: 2, tenant: Companion::Kept.of("t"), state: Processed, ..first });
+            assert_eq!(table.get(2).unwrap().state, expected);
+        }
     }
 
     #[test]

@@ -1,9 +1,12 @@
 //! Keeps copies into a companion from bringing deleted data back (ADR 0053).
 //!
 //! A request hides all copies, and removes those that are written before its removal begins. So hidden data is copied while its
-//! request can be cancelled, and only a write at the end of the cancel window needs care.
+//! request can be cancelled, and only a write at the end of the cancel window needs care. Its writer may die just then, so
+//! replicas also look for late copies of traces.
 use tracing::error;
+use trine_store::memory::Account;
 use trine_store::model::tenant::Companion;
+use trine_store::rows::{self, RowsView};
 
 use crate::context::NodeContext;
 use crate::error::chain;
@@ -104,13 +107,26 @@ impl CopyGuard {
 
     fn repeats(&self, meta: &MetaState, now_ms: u64) -> Vec<LineDelete> {
         let new = meta.line_deletes.requests().iter().filter(|request| self.is_overtaken_by(request, now_ms));
-        let repeat = |request: &LineDelete| LineDelete {
-            id: rand::random(),
-            tenant: Companion::Kept.of(&self.tenant),
-            ..request.clone()
-        };
-        new.filter(|request| phase(request, now_ms) == Phase::Final).map(repeat).collect()
+        new.filter(|request| phase(request, now_ms) == Phase::Final).map(repeat_of).collect()
     }
+}
+
+/// The same request for the companion alone.
+pub(crate) fn repeat_of(request: &LineDelete) -> LineDelete {
+    LineDelete { id: rand::random(), tenant: Companion::Kept.of(&request.tenant), ..request.clone() }
+}
+
+/// Whether a replica has one of the traces that a request would remove. Blocks the thread.
+pub(crate) fn has_traces(mut view: RowsView, request: &LineDelete, memory: &Account) -> rows::Result<bool> {
+    let (delete, ids) = (request.lines(), request.traces().map(|traces| traces.ids).unwrap_or_default());
+    // A request that hides them may still be cancelled.
+    view.hide_traces(&Default::default());
+    view.blocks.retain(|block| {
+        block
+            .tenant_times()
+            .any(|(tenant, min_ns, max_ns)| tenant == request.tenant && delete.overlaps((min_ns, max_ns)))
+    });
+    Ok(view.traces_by_id(&request.tenant, &ids, memory)?.iter().any(|trace| !trace.rows.is_empty()))
 }
 
 #[cfg(test)]

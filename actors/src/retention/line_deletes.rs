@@ -80,7 +80,8 @@ pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), N
             still => to(LineDeleteState::Removing { left: still }),
         },
         LineDeleteState::Wiping { .. } => {
-            if meta.nodes.keys().any(|node| meta.awaits_wipe(request, *node)) {
+            let is_repeating = meta.line_deletes.open_repeats(request).next().is_some();
+            if is_repeating || meta.nodes.keys().any(|node| meta.awaits_wipe(request, *node)) {
                 return Ok(());
             }
             info!(id, tenant = request.tenant, "the traces of a delete request are erased from all nodes");

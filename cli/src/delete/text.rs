@@ -27,8 +27,9 @@ pub(super) fn receipt(receipt: &Receipt, has_range: bool) -> String {
     if receipt.has_more {
         lines.push("More traces match, and are deleted in further parts.".to_owned());
     }
-    if receipt.has_more && receipt.cancel_until_ms.is_some() {
-        lines.push("For over 16,000 traces, turn the cancel window off first:".to_owned());
+    if (receipt.has_more || receipt.dry_run) && receipt.cancel_until_ms.is_some() {
+        let reason = if receipt.has_more { "For over 16,000 traces" } else { "To remove the data sooner" };
+        lines.push(format!("{reason}, turn the cancel window off first:"));
         let tenant = Quote::None.escape(tenant);
         lines.push(format!("  trine admin limits set logs.delete_request_cancel_period=0s --tenant {tenant}"));
     }

@@ -140,6 +140,36 @@ async fn a_secret_leaves_a_node_that_was_down() {
     assert!(is_removed(&cluster).await.is_err() && !on_nodes(&cluster, 2..3).is_empty());
     cluster.start_missing().await;
     assert_erased(&cluster).await;
+    assert_eq!(repeats(&mut cluster), 0);
+}
+
+/// Counts the finished repeats of deletions for late copies.
+fn repeats(cluster: &mut Cluster) -> usize {
+    let logs: String = (0..cluster.nodes.len()).map(|n| cluster.program(n).log()).collect();
+    logs.lines().filter(|line| line.contains("erased from all nodes") && line.contains("~kept")).count()
+}
+
+/// The writer of this copy repeats no removal, like one that is killed right after its write.
+#[tokio::test]
+async fn a_deletion_ends_only_after_the_copies_that_have_missed_its_removal() {
+    let mut cluster = planted(Cluster::builder(3)).await;
+    delete(&cluster).await;
+    cluster.kill(2);
+    finds_nothing(|| on_nodes(&cluster, 0..2)).await;
+    push(&cluster, 0..1, 5).await;
+    keep(&cluster.http, "default", &id_of(0)).await;
+    cluster.start_missing().await;
+    until("the end of the deletion", TIMEOUT, || is_removed(&cluster)).await;
+    assert_eq!(cluster.http.json(DELETIONS, &[]).await["deletions"].as_array().unwrap().len(), 1);
+    assert!(repeats(&mut cluster) > 0);
+    let left = document(&cluster, &format!("delete traces {} --dry-run", query())).await;
+    assert_eq!(left["kept_copies"].as_u64().unwrap_or(0), 0, "{left}");
+    assert_eq!(document(&cluster, "delete traces {} --dry-run").await["kept_copies"], 2);
+    // A copy that is only hidden does not count as deleted.
+    let ledger = cluster.http.json("/admin/v1/ledger", &[]).await;
+    let kept = ledger["facts"].as_array().unwrap().iter().find(|row| row["tenant"] == "default~kept");
+    assert_eq!(kept.unwrap()["deleted"], 3, "{ledger}");
+    trine(&cluster, "admin ledger --verify", 0, &[]).await;
 }
 
 #[tokio::test]
