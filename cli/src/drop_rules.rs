@@ -120,10 +120,8 @@ fn receipt_text(receipt: &DropReceipt, keep: f64) -> String {
     }];
     lines.extend((keep > 0.0).then(|| format!("It keeps {} of the matching lines.", share::percent(keep, 4))));
     // The objections name the readers, too.
-    let (title, items) = match receipt.dry_run {
-        true => ("It needs --force:", &receipt.objections),
-        false => ("Readers of this data:", &receipt.readers),
-    };
+    let (title, items) =
+        (if receipt.dry_run { "It needs --force:" } else { "Check these effects:" }, &receipt.objections);
     lines.extend((!items.is_empty()).then(|| title.to_owned()));
     lines.extend(items.iter().map(|item| format!("  {item}")));
     lines.extend(receipt.warnings.iter().map(|warning| format!("WARNING: {warning}")));

@@ -135,6 +135,11 @@ fn add(node: &Node, flags: &AddFlags, is_json: bool) -> Result<(), Error> {
     }
     out::note("copying the stored traces; the cluster goes on after Ctrl-C")?;
     block_on(follow(node, &receipt.name))?;
+    if flags.with_logs.is_some() {
+        out::note(
+            "before you shorten a retention, check that `trine keep list` counts log lines; an id in a line's text needs a parser, such as | json",
+        )?;
+    }
     out::note("done; further traces are copied once they are an hour old")
 }
 
@@ -146,13 +151,13 @@ async fn follow(node: &Node, name: &str) -> Result<(), Error> {
         let Some(rule) = poll(node).await?.rules.into_iter().find(|rule| rule.name == name) else {
             return Err(Error::Query(format!("the rule {name} was removed meanwhile; see `trine admin audit`")));
         };
-        if rule.progress >= 1.0 {
-            return Ok(());
-        }
         bar.set_position((rule.progress * BAR_STEPS as f64) as u64);
         if let Some(error) = rule.error.filter(|error| told.as_ref() != Some(error)) {
             bar.suspend(|| out::note(format_args!("warning: {error}")))?;
             told = Some(error);
+        }
+        if rule.progress >= 1.0 {
+            return Ok(());
         }
         tokio::time::sleep(POLL).await;
     }
@@ -195,13 +200,13 @@ fn table(list: &KeepRuleList) -> String {
     if list.rules.is_empty() {
         return "the tenant has no keep rules; see `trine keep add --help`\n".to_owned() + &stored;
     }
-    let mut rows =
-        vec![["NAME", "MATCHES KEPT", "PROGRESS", "COPIED UNTIL", "TRACES", "LOGS"].map(str::to_owned).to_vec()];
+    let mut rows = vec![["NAME", "SHARE", "PROGRESS", "COPIED UNTIL", "TRACES", "LOGS"].map(str::to_owned).to_vec()];
     let mut warnings = String::new();
     for rule in &list.rules {
         let ListedKeepRule { name, traces, with_logs, error, .. } = rule.clone();
         warnings.extend(error.map(|error| format!("WARNING: {name}: {}\n", printable(&error))));
-        let progress = format!("{} %", (rule.progress * 100.0).floor());
+        let is_known = rule.progress > 0.0 || rule.copied_until_ms.is_some();
+        let progress = if is_known { format!("{} %", (rule.progress * 100.0).floor()) } else { "unknown".to_owned() };
         let until = rule.copied_until_ms.map_or("-".to_owned(), |ms| utc(ms.cast_signed(), "%FT%TZ"));
         let logs = with_logs.unwrap_or_else(|| "-".to_owned());
         rows.push(vec![name, share::percent(rule.share, 4), progress, until, traces, logs]);

@@ -81,6 +81,11 @@ fn tell(change: &AdminSettingsChange) -> Result<(), Error> {
         out::note(format_args!(
             "This change deletes data for good. The estimate leaves out newly received data and rules for streams."
         ))?;
+        if change.tenant.is_none() && !change.settings.is_empty() {
+            out::note(
+                "It applies to all tenants without a value of their own. Only --tenant narrows it, and TRINE_TENANT does not.",
+            )?;
+        }
     }
     Ok(())
 }

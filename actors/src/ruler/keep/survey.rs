@@ -14,7 +14,7 @@ use super::position::{self, Position};
 use super::window::horizon_ms;
 use super::{Copier, LOOK_EVERY, Place, pass, rule_ids, rules_of};
 use crate::host::clock::unix_ms;
-use crate::meta::{MetaState, decode, encode};
+use crate::meta::{MetaState, OperationState, decode, encode};
 use crate::rpc::{answer, proto};
 use crate::shard::Expiry;
 
@@ -114,11 +114,15 @@ impl Copier {
         let (state, unknown) = (self.state(), Report::default());
         let reports = meta.shards.keys().map(|shard| state.reports.get(&(rule.id, *shard)).unwrap_or(&unknown));
         let done: f64 = reports.clone().map(|report| report.position.share_of(pass::end_ms(rule))).sum();
+        let operation = pass::operation(meta, rule);
+        let cancelled = operation
+            .filter(|operation| operation.state == OperationState::Cancelled)
+            .map(|_| "the pass was cancelled, so older traces may have no copy".to_owned());
         Progress {
             copied_until_ms: reports.clone().map(|report| report.position.until_ms).min().filter(|ms| *ms > 0),
             done: done / meta.shards.len().max(1) as f64,
-            operation: pass::operation(meta, rule).map(|operation| operation.id.clone()),
-            problem: reports.filter_map(|report| report.problem.clone()).min(),
+            operation: operation.map(|operation| operation.id.clone()),
+            problem: reports.filter_map(|report| report.problem.clone()).min().or(cancelled),
         }
     }
 

@@ -72,7 +72,7 @@ pub(super) async fn add(call: Call) -> Outcome {
             SHARE_UNFORCED_MAX * 100.0
         )));
     }
-    let change = change_of(&rule, new.dry_run);
+    let change = change_of(&rule, &new);
     if !new.dry_run {
         call.api.savings().change(&call.tenant, Change::AddKeep(rule)).await?;
     }
@@ -159,12 +159,13 @@ fn share_of(rule: &KeepRule) -> f64 {
     f64::from(rule.share_ppm) / f64::from(SHARE_ALL)
 }
 
-/// The text for the audit trail.
-fn change_of(rule: &KeepRule, is_dry_run: bool) -> String {
-    let KeepRule { name, traces, logs, .. } = rule;
-    if is_dry_run {
+/// The text for the audit trail, which cannot be deleted. Queries may hold personal data.
+fn change_of(rule: &KeepRule, new: &NewKeepRule) -> String {
+    let KeepRule { name, logs, .. } = rule;
+    if new.dry_run {
         return format!("dry run of keep rule {name}");
     }
-    let logs = logs.as_ref().map(|query| format!(", with logs {query}")).unwrap_or_default();
-    format!("keep rule {name}: share {} of {traces}{logs}", share_of(rule))
+    let logs = if logs.is_some() { ", with logs" } else { "" };
+    let how = if new.force { ", by force" } else { "" };
+    format!("keep rule {name}: share {}{logs}{how}", share_of(rule))
 }

@@ -1,4 +1,5 @@
 //! Keep rules through kills, splits, stops and outages: after the expiry, exactly the matching traces and their lines remain.
+mod operations;
 mod shop;
 
 use std::ops::Range;

@@ -275,7 +275,7 @@ async fn a_rule_is_tried_added_recorded_and_removed_in_its_own_tenant() {
     post(http, "a", "/trine/v1/keep/traces/1", json!({})).await.success().unwrap();
     until("the audit trail", TIMEOUT, || async {
         let trail = ask(http, "trine", LINES, &[("query", r#"{source="trine-audit"}"#)]).await.text();
-        let records = ["keep rule all: share 1 of {}", "DELETE /trine/v1/keep/rules/all", "kept 2 spans"];
+        let records = ["keep rule all: share 1, ", "DELETE /trine/v1/keep/rules/all", "kept 2 spans"];
         if records.iter().all(|record| trail.contains(record)) { Ok(()) } else { Err(trail) }
     })
     .await;

@@ -49,6 +49,7 @@ async fn keep_waits_for_the_stored_traces_and_queries_name_the_copies() {
     trine(&cluster, "keep list", 0, &["no keep rules"]).await;
     trine(&cluster, &format!("{add} --force"), 0, &["Added the rule carts", "done"]).await;
     trine(&cluster, add, 0, &["already has the rule"]).await;
+    trine(&cluster, "drop add lines --logs {service_name=`cart`}", 1, &["carts of trine keep", "--force"]).await;
     trine(&cluster, "keep add few --traces {name=`none`} --share 0.5% --no-wait", 0, &["Added"]).await;
     trine(&cluster, "keep list", 0, &["{name=`cart`}", "0.5 %"]).await;
     for name in ["carts", "few"] {
@@ -64,7 +65,7 @@ async fn keep_waits_for_the_stored_traces_and_queries_name_the_copies() {
     .await;
     trine(&cluster, "keep trace ff", 1, &["404"]).await;
 
-    trine(&cluster, "admin settings set retention.traces=2h retention.logs=2h --tenant default", 0, &[]).await;
+    trine(&cluster, "admin settings set retention.traces=2h retention.logs=2h", 0, &["all tenants"]).await;
     for query in ["query traceql {} --since 1d", "query logql {service_name=~`.+`} --since 1d"] {
         until("the expiry", TIMEOUT, || async {
             let printed = trine(&cluster, query, 0, &[]).await;
