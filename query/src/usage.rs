@@ -74,8 +74,11 @@ pub fn selectors(language: Language, text: &str) -> Vec<Selector> {
 fn outer(language: Language, text: &str) -> Result<(Vec<Selector>, Vec<Filter>)> {
     Ok(match language {
         Language::PromQl => {
-            let sets = of_series(&promql::parser::parse(text)?);
-            let filters = Filter::of_selector(&sets.concat())?;
+            let sets = of_series(promql::parser::parse(text)?);
+            let mut filters = Vec::new();
+            for set in &sets {
+                filters.extend(Filter::of_selector(set)?);
+            }
             (sets.into_iter().map(|set| Selector::new(Signal::Metrics, set)).collect(), filters)
         }
         Language::LogQl => {
@@ -92,21 +95,28 @@ fn outer(language: Language, text: &str) -> Result<(Vec<Selector>, Vec<Filter>)>
     })
 }
 
-fn of_series(query: &Expr) -> Vec<Vec<Matcher>> {
-    let (mut found, mut left) = (Vec::new(), vec![query]);
+fn of_series(mut query: Expr) -> Vec<Vec<Matcher>> {
+    let (mut found, mut left) = (Vec::new(), vec![&mut query]);
     while let Some(next) = left.pop() {
         match next {
             Expr::Number { .. } | Expr::String { .. } => {}
-            Expr::Vector(selector) | Expr::Matrix { selector, .. } => found.push(selector.matchers.clone()),
-            Expr::Subquery { expr, .. } | Expr::Unary { expr, .. } | Expr::Paren { expr, .. } => left.push(expr),
-            Expr::Binary { lhs, rhs, .. } => left.extend([&**rhs, &**lhs]),
-            Expr::Aggregate { expr, param, .. } => left.extend(param.as_deref().into_iter().chain([&**expr])),
-            Expr::Call { function, args, .. } if function.name == "info" => {
-                let data = if let Some(Expr::Vector(data)) = args.get(1) { data.matchers.clone() } else { Vec::new() };
-                found.extend(promql::info_names(data.into_iter().filter(|matcher| matcher.name == METRIC).collect()));
-                left.extend(args.first());
+            Expr::Vector(selector) | Expr::Matrix { selector, .. } => {
+                found.push(std::mem::take(&mut selector.matchers))
             }
-            Expr::Call { args, .. } => left.extend(args),
+            Expr::Subquery { expr, .. } | Expr::Unary { expr, .. } | Expr::Paren { expr, .. } => left.push(expr),
+            Expr::Binary { lhs, rhs, .. } => left.extend([&mut **rhs, &mut **lhs]),
+            Expr::Aggregate { expr, param, .. } => left.extend(param.as_deref_mut().into_iter().chain([&mut **expr])),
+            Expr::Call { function, args, .. } => {
+                if function.name == "info" {
+                    let data =
+                        if let Some(Expr::Vector(data)) = args.get(1) { data.matchers.clone() } else { Vec::new() };
+                    found.extend(promql::info_names(
+                        data.into_iter().filter(|matcher| matcher.name == METRIC).collect(),
+                    ));
+                    args.truncate(1);
+                }
+                left.extend(args);
+            }
         }
     }
     found

@@ -1,4 +1,7 @@
-//! The selectors of this node's queries and rules that are not stored yet. A known query costs a hash and a lookup.
+//! The selectors of this node's queries and rules that are not stored yet.
+//!
+//! A known query costs a hash and a lookup. A new one is also copied into a queue, which is parsed in batches.
+mod queue;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
@@ -10,9 +13,9 @@ use tokio::sync::Notify;
 use trine_query::fragment::Language;
 use trine_query::tenants::TENANT_LABEL;
 use trine_query::usage::selectors;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use self::table::{Bounds, Note, Run, Sheet, Table};
+use self::queue::{Queue, Read};
+use self::table::{Bounds, Note, Run, Sheet, Table, hash_of};
 
 pub(crate) const HOUR_MS: i64 = 3_600_000;
 const TENANT: Bounds = Bounds { notes: 10_000, bytes: 8 << 20 };
@@ -21,6 +24,8 @@ const TENANTS_MAX: usize = 10_000;
 const SMALL_BYTES: usize = 256 << 10;
 /// Memory of a known query without its places. All of them may take an eighth as much as the tables.
 const KNOWN_BYTES: usize = 64;
+/// A query that finds no room in the queue is parsed at once.
+const QUEUE_BYTES_MAX: usize = 512 << 10;
 
 /// A reader, as in [`trine_protocol::usage::Reader`].
 #[derive(Clone, Copy, Debug)]
@@ -58,6 +63,7 @@ struct Tenant {
 #[derive(Debug, Default)]
 struct State {
     tenants: HashMap<String, Tenant>,
+    queue: Queue,
     bytes: usize,
     bytes_max: usize,
     known_bytes: usize,
@@ -66,9 +72,10 @@ struct State {
 }
 
 impl State {
-    fn repeat(&mut self, tenant: &str, hash: u64, now_ms: i64) -> Option<()> {
-        let Tenant { table, known, .. } = self.tenants.get_mut(tenant)?;
-        known.get(&hash)?.iter().for_each(|place| table.notes[*place].add(1, now_ms));
+    /// Counts a read if its query is known.
+    fn repeat(&mut self, read: Read<'_>) -> Option<()> {
+        let Tenant { table, known, .. } = self.tenants.get_mut(read.tenant)?;
+        known.get(&read.hash)?.iter().for_each(|place| table.notes[*place].add(1, read.at_ms));
         Some(())
     }
 
@@ -78,7 +85,7 @@ impl State {
             self.overflow_ms = now_ms;
             return;
         }
-        let tenant = self.tenants.entry(name.to_owned()).or_default();
+        let tenant = self.tenants.entry_ref(name).or_default();
         let others = self.bytes - tenant.table.bytes;
         let free = self.bytes_max - others;
         add(
@@ -106,7 +113,9 @@ impl State {
         }
         self.known_bytes += KNOWN_BYTES + notes.len() * size_of::<usize>();
         self.grow(tenant, now_ms, |Tenant { table, known, .. }, bounds| {
-            known.insert(hash, notes.into_iter().filter_map(|note| table.add(note, bounds)).collect());
+            let mut places = Vec::with_capacity(notes.len());
+            places.extend(notes.into_iter().filter_map(|note| table.add(note, bounds)));
+            known.insert(hash, places.into());
         });
     }
 }
@@ -114,30 +123,57 @@ impl State {
 #[derive(Debug)]
 pub(crate) struct Notes {
     state: Mutex<State>,
+    /// Held while a batch is neither in the queue nor in the tables.
+    parsing: Mutex<()>,
     /// Time from which all nodes are known to note their queries.
     since_ms: OnceLock<i64>,
-    /// Tells of a query that was not known.
+    /// Tells of the first read in the queue.
+    pub(crate) queued: Notify,
+    /// Tells that a table has a new query.
     pub(crate) news: Notify,
 }
 
 impl Notes {
     pub(crate) fn new(bytes_max: usize) -> Self {
         let state = Mutex::new(State { bytes_max, ..State::default() });
-        Self { state, since_ms: OnceLock::new(), news: Notify::new() }
+        Self { state, parsing: Mutex::new(()), since_ms: OnceLock::new(), queued: Notify::new(), news: Notify::new() }
     }
 
     /// Notes a query of one tenant, or of several as `a|b`.
     pub(crate) fn note(&self, tenants: &str, who: Who<'_>, language: Language, text: &str, now_ms: i64) {
-        let texts = [who.kind, who.name, text];
-        let hash = texts.iter().fold(language as u64, |seed, text| xxh3_64_with_seed(text.as_bytes(), seed));
+        let hash = hash_of(language as u64, [who.kind, who.name, text]);
         for tenant in tenants.split('|') {
-            let is_known = self.lock().repeat(tenant, hash, now_ms).is_some();
-            if !is_known {
-                let notes = who.notes(tenant, language, text, now_ms);
-                self.lock().learn(tenant, hash, notes, now_ms);
-                self.news.notify_one();
+            let read = Read { tenant, who, language, text, hash, at_ms: now_ms };
+            let mut state = self.lock();
+            if state.repeat(read).is_some() {
+                continue;
+            }
+            let is_first = state.queue.is_empty();
+            let is_queued = state.queue.push(read, QUEUE_BYTES_MAX);
+            drop(state);
+            if !is_queued {
+                self.parse(read);
+            } else if is_first {
+                self.queued.notify_one();
             }
         }
+    }
+
+    /// Returns once all earlier reads are in the tables.
+    pub(crate) fn parse_queue(&self) {
+        let _parsing = self.parsing.lock().unwrap_or_else(PoisonError::into_inner);
+        let batch = std::mem::take(&mut self.lock().queue);
+        for read in batch.reads() {
+            if self.lock().repeat(read).is_none() {
+                self.parse(read);
+            }
+        }
+    }
+
+    fn parse(&self, Read { tenant, who, language, text, hash, at_ms }: Read<'_>) {
+        let notes = who.notes(tenant, language, text, at_ms);
+        self.lock().learn(tenant, hash, notes, at_ms);
+        self.news.notify_one();
     }
 
     /// Begins the observed time. Only the first call counts.
@@ -147,6 +183,7 @@ impl Notes {
 
     /// Returns the tenants that have something to store, and forgets the others.
     pub(crate) fn tenants(&self) -> Vec<String> {
+        self.parse_queue();
         let mut state = self.lock();
         state.tenants.retain(|_, one| one.is_owed || one.table.bytes > 0 || one.table.overflow_ms > 0);
         state.tenants.keys().cloned().collect()
@@ -165,6 +202,7 @@ impl Notes {
 
     /// Returns a copy of a tenant's table. With `goes_on`, a table with notes promises another one.
     pub(crate) fn sheet(&self, tenant: &str, now_ms: i64, goes_on: bool) -> Sheet {
+        self.parse_queue();
         let state = self.lock();
         let mut sheet = state.tenants.get(tenant).map(|tenant| tenant.table.sheet()).unwrap_or_default();
         sheet.overflow_ms = sheet.overflow_ms.max(state.overflow_ms);

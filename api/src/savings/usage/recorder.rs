@@ -4,7 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
+use futures::future::join;
+use futures::{FutureExt, StreamExt, stream};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{debug, warn};
@@ -22,6 +23,8 @@ const EVERY: Duration = Duration::from_millis(HOUR_MS as u64);
 const RETRY_PAUSE: Duration = Duration::from_secs(300);
 /// Delay of the first table of a tenant that was idle.
 const FIRST_AFTER: Duration = Duration::from_secs(300);
+/// Time in which new queries gather for one batch.
+const PARSE_AFTER: Duration = Duration::from_secs(1);
 /// First pause between two looks at the feature level. It doubles up to [`RETRY_PAUSE`].
 const LEVEL_PAUSE: Duration = Duration::from_millis(50);
 /// Longest wait of a stop for the shards, which have no majority if the whole cluster stops.
@@ -32,7 +35,7 @@ const TENANTS_AT_A_TIME: usize = 16;
 /// Tables by tenant.
 type Left = BTreeMap<String, Sheet>;
 
-/// The task that stores the tables.
+/// The task that fills and stores the tables.
 #[derive(Debug)]
 pub struct Recorder {
     api: Api,
@@ -50,7 +53,8 @@ impl Recorder {
                 warn!(%error, file = %file.display(), "the usage report lacks the reads before the last stop")
             }
         }
-        Self { api: api.clone(), task: tokio::spawn(run(api.clone(), file.clone())), file }
+        let task = tokio::spawn(join(parse_batches(api.clone()), run(api.clone(), file.clone())).map(drop));
+        Self { api: api.clone(), task, file }
     }
 
     /// Stores the last tables. Call it once the listeners are closed.
@@ -69,6 +73,15 @@ impl Recorder {
             }
         }
         replace(file, left).await;
+    }
+}
+
+async fn parse_batches(api: Api) {
+    loop {
+        api.notes().queued.notified().await;
+        sleep(PARSE_AFTER).await;
+        let api = api.clone();
+        drop(spawn_blocking(move || api.notes().parse_queue()).await);
     }
 }
 

@@ -1,11 +1,11 @@
 //! A table of selectors with their readers, and the time that it covers. Its JSON is in `docs/formats/usage.md`.
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 use trine_query::usage::{METRIC, Selector};
 use trine_store::index::{MatchOp, Matcher};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{HOUR_MS, Who};
 
@@ -48,7 +48,6 @@ impl Note {
         matchers.sort();
         let mut free = SELECTOR_BYTES_MAX;
         matchers.retain(|term| free.checked_sub(term.bytes()).inspect(|left| free = *left).is_some());
-        matchers.shrink_to_fit();
         let name = who.name[..who.name.floor_char_boundary(NAME_BYTES_MAX)].to_owned();
         Self { signal: selector.signal as u8, matchers, kind: who.kind.to_owned(), name, count: 1, last_ms }
     }
@@ -67,10 +66,15 @@ impl Note {
     }
 
     fn id(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        (self.signal, &self.matchers, &self.kind, &self.name).hash(&mut hasher);
-        hasher.finish()
+        let of_reader = hash_of(xxh3_64_with_seed(&[self.signal], 0), [&self.kind, &self.name]);
+        self.matchers
+            .iter()
+            .fold(of_reader, |hash, Term(name, op, value)| hash_of(xxh3_64_with_seed(&[*op], hash), [name, value]))
     }
+}
+
+pub(super) fn hash_of<const N: usize>(seed: u64, texts: [&str; N]) -> u64 {
+    texts.iter().fold(seed, |seed, text| xxh3_64_with_seed(text.as_bytes(), seed))
 }
 
 /// A time in which one process has noted all its queries.
@@ -114,7 +118,7 @@ impl Table {
     pub(crate) fn add(&mut self, mut note: Note, bounds: Bounds) -> Option<usize> {
         let is_crowded = self.notes.len() >= bounds.notes / 2 || self.bytes >= bounds.bytes / 2;
         if is_crowded && note.names_metric() && !self.has(&note) {
-            note.matchers = note.matchers.iter().filter(|term| term.0 == METRIC).cloned().collect();
+            note.matchers.retain(|term| term.0 == METRIC);
         }
         let id = note.id();
         if let Some(&place) = self.places.get(&id) {
@@ -125,6 +129,7 @@ impl Table {
             self.overflow_ms = self.overflow_ms.max(note.last_ms);
             return None;
         }
+        note.matchers.shrink_to_fit();
         self.bytes += note.bytes();
         self.places.insert(id, self.notes.len());
         self.notes.push(note);

@@ -31,6 +31,28 @@ fn reads_during_a_write_stay_for_the_next_table() {
 }
 
 #[test]
+fn a_full_queue_loses_no_read_and_a_sheet_empties_it() {
+    let notes = Notes::new(BYTES_MAX);
+    (0..1000).for_each(|number| read(&notes, "tü", &format!("a #{number:1000}")));
+    assert!((QUEUE_BYTES_MAX - 1100..=QUEUE_BYTES_MAX).contains(&notes.lock().queue.bytes()));
+    assert_eq!(counts(&notes, "tü"), [1000]);
+    assert_eq!(notes.lock().queue.bytes(), 0);
+}
+
+#[test]
+fn a_sheet_has_the_batch_that_another_thread_parses() {
+    let notes = Notes::new(BYTES_MAX);
+    (0..4000).for_each(|number| read(&notes, "t", &format!("a + {number}")));
+    std::thread::scope(|scope| {
+        scope.spawn(|| notes.parse_queue());
+        while !notes.lock().queue.is_empty() {
+            std::thread::yield_now();
+        }
+        assert_eq!(counts(&notes, "t"), [4000]);
+    });
+}
+
+#[test]
 fn values_of_labels_never_fill_a_table_but_names_do() {
     let notes = Notes::new(BYTES_MAX);
     for number in 0..=TENANT.notes {
