@@ -35,7 +35,7 @@ impl Sizes {
         // Usual bytes of a sealed fact, facts that a report reads, and the shortest window.
         let (usual_bytes, facts_max, window_ms_min) = match signal {
             Signal::Metrics => (1.5, 50e6, 600_000),
-            Signal::Logs => (25.0, 8e6, 5_000),
+            Signal::Logs => (25.0, 2e6, 5_000),
             Signal::Traces => (50.0, 16e6, 5_000),
         };
         let mut blocks: Vec<_> =
