@@ -233,7 +233,16 @@ async fn delete_late_copies(context: &NodeContext, id: u64) -> Result<(), Hindra
         let (view, request, memory) = (handle.view(), repeat.clone(), context.budget.queries.account());
         let search = tokio::task::spawn_blocking(move || has_traces(view.without_lost().traces, &request, &memory));
         // A search may fail because it finds too much, and a needless repeat only costs time.
-        if search.await.map_err(io::Error::other)?.unwrap_or(true) {
+        let may_have_copies = search.await.map_err(io::Error::other)?.unwrap_or_else(|error| {
+            warn!(
+                id,
+                shard = held.0,
+                error = chain(&error),
+                "the search for kept copies failed, so the deletion is repeated"
+            );
+            true
+        });
+        if may_have_copies {
             context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Request(repeat))).await?;
             break;
         }

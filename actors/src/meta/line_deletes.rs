@@ -19,6 +19,8 @@ const RECORD_BYTES: usize = 256;
 /// Bytes of the open requests of one tenant, and of all. Every shard has a copy of them.
 const TENANT_OPEN_BYTES_MAX: usize = 512 << 10;
 const OPEN_BYTES_MAX: usize = 4 << 20;
+/// More room that only repeats may take, so that they do not wait for the cancel windows of other requests.
+const REPEATS_BYTES: usize = 2 << 20;
 /// Bytes of the requests that only wait for wipes, from which on no traces are deleted. Shards have forgotten these.
 const WIPING_BYTES_MAX: usize = 4 << 20;
 /// Bytes of the processed requests that stay in the list, for one tenant and for all.
@@ -216,8 +218,9 @@ impl LineDeletes {
         {
             return Err(Refusal::LineDeletesFull { whose: "the tenant".to_owned(), bytes_max: TENANT_OPEN_BYTES_MAX });
         }
-        if !new.is_repeat() && open().map(LineDelete::bytes).sum::<usize>() > OPEN_BYTES_MAX {
-            return Err(Refusal::LineDeletesFull { whose: "all tenants".to_owned(), bytes_max: OPEN_BYTES_MAX });
+        let bytes_max = OPEN_BYTES_MAX + if new.is_repeat() { REPEATS_BYTES } else { 0 };
+        if open().map(LineDelete::bytes).sum::<usize>() > bytes_max {
+            return Err(Refusal::LineDeletesFull { whose: "all tenants".to_owned(), bytes_max });
         }
         self.requests.push(LineDelete { state: LineDeleteState::Hiding, ..new });
         Ok(())
@@ -416,6 +419,15 @@ mod tests {
         table.request(LineDelete { id: 34, tenant: Companion::Kept.of("t"), ..traces(0) }).unwrap();
         assert_eq!([traces(0), request(0, "t", 1)].map(|first| table.open_repeats(&first).count()), [1, 0]);
         table.request(request(33, "t", QUERY_BYTES_MAX)).unwrap();
+    }
+
+    #[test]
+    fn repeats_have_room_of_their_own_up_to_a_bound() {
+        let mut table = LineDeletes::default();
+        let mut is_taken =
+            |id, tenant: String| table.request(request(id, &tenant, QUERY_BYTES_MAX - RECORD_BYTES)).is_ok();
+        assert_eq!((0..100).filter(|id| is_taken(*id, id.to_string())).count(), 64);
+        assert_eq!((100..200).filter(|id| is_taken(*id, Companion::Kept.of(&id.to_string()))).count(), 32);
     }
 
     #[test]

@@ -16,6 +16,9 @@ pub(super) fn receipt(receipt: &Receipt, has_range: bool) -> String {
         None => "",
     };
     let mut lines = vec![format!("{verb} {samples}{} of the tenant {tenant}.", receipt.summary())];
+    if receipt.is_empty() && receipt.copies.is_some() {
+        lines.push("Expired data is not counted. All of it in the time range is erased, too.".to_owned());
+    }
     lines.extend(ids(&receipt.trace_ids));
     if !receipt.unknown_trace_ids.is_empty() {
         lines.push("Not found, and so not deleted:".to_owned());
