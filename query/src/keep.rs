@@ -165,6 +165,7 @@ pub struct Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::memory::Account;
 
     #[test]
     fn the_messages_have_their_format() {
@@ -180,6 +181,8 @@ mod tests {
             traces.encode_to_vec(),
             [head, b"\x12\x05\x0a\x01q\x10\x01", &range, b"\x2a\x01\x07\x30\x01"].concat()
         );
+        let of_lines = crate::logql::local::kept_lines_fragment(lines, &[], &Account::unbounded()).unwrap();
+        assert_eq!([crate::traceql::keep_fragment(traces), of_lines].map(|fragment| fragment.payload[2] >> 3), [9, 10]);
         let found = vec![Found { id_high: 6, id_low: 7, start_ns: 1, end_ns: 2, rules: 1 }];
         let estimate = Some(Estimate { traces: 4, spans: 5, bytes: 6, total_bytes: 7 });
         let frame = Frame { part: "p".into(), found, estimate, left_out: 9 };

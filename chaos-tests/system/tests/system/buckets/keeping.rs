@@ -59,10 +59,19 @@ async fn block_bytes(cluster: &Cluster) -> Result<u64, String> {
     if items(&blocks["silent_shards"]).is_empty() { Ok(bytes) } else { Err(blocks.to_string()) }
 }
 
-/// Bytes that the node has read from its bucket.
-async fn read_bytes(cluster: &Cluster) -> u64 {
+async fn until_shrunk(cluster: &Cluster, before: u64) {
+    until("blocks with 4 % of their bytes", TIMEOUT, || async {
+        let after = block_bytes(cluster).await?;
+        if after * 25 <= before { Ok(()) } else { Err(format!("{after} of {before}")) }
+    })
+    .await;
+}
+
+/// Counts the `bytes` or the `failures` of the reads from the bucket.
+async fn reads(cluster: &Cluster, what: &str) -> u64 {
+    let series = format!("trine_object_store_{what}_total{{operation=\"read\"}} ");
     let page = cluster.http.get("/metrics", &[]).await.text();
-    let value = page.lines().find_map(|line| line.strip_prefix("trine_object_store_bytes_total{operation=\"read\"} "));
+    let value = page.lines().find_map(|line| line.strip_prefix(&series));
     value.map_or(0, |value| value.parse::<f64>().unwrap() as u64)
 }
 
@@ -81,14 +90,10 @@ async fn blocks_shrink(nodes: ClusterBuilder, has_bucket: bool) {
     seal().await;
     let before = block_bytes(&cluster).await.unwrap();
     assert!(before > 3 << 20, "{before}");
-    let read_before = read_bytes(&cluster).await;
+    let read_before = reads(&cluster, "bytes").await;
     trine(&cluster, EXPIRE, 0, &[]).await;
-    until("blocks with 4 % of their bytes", TIMEOUT, || async {
-        let after = block_bytes(&cluster).await?;
-        if after * 25 <= before { Ok(()) } else { Err(format!("{after} of {before}")) }
-    })
-    .await;
-    let read = read_bytes(&cluster).await - read_before;
+    until_shrunk(&cluster, before).await;
+    let read = reads(&cluster, "bytes").await - read_before;
     assert!((read > 0) == has_bucket && read < before / 5, "the expiry has read {read} of {before} bytes");
     until_expired(&shop, 0..5_000).await;
 }
