@@ -57,6 +57,7 @@ fn table(records: &[AuditRecord]) -> String {
     let head = ["TIME", "USER", "FROM", "STATUS", "ACTION"].map(str::to_owned).to_vec();
     let rows = records.iter().map(|record| {
         let time = jiff::Timestamp::from_nanosecond(record.time_ns.into()).unwrap_or_default();
+        let tenant = if record.tenant.is_empty() { String::new() } else { format!(" (tenant {})", record.tenant) };
         let change = if record.change.is_empty() { String::new() } else { format!(" {}", record.change) };
         let reason = if record.reason.is_empty() { String::new() } else { format!(": {}", record.reason) };
         vec![
@@ -64,7 +65,7 @@ fn table(records: &[AuditRecord]) -> String {
             if record.user.is_empty() { "-".to_owned() } else { record.user.clone() },
             record.from.map(|from| from.to_string()).unwrap_or_default(),
             record.status.to_string(),
-            format!("{}{change}{reason}", record.action),
+            format!("{}{change}{reason}{tenant}", record.action),
         ]
     });
     listed(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
@@ -81,12 +82,15 @@ mod tests {
             user: String::new(),
             from: "10.0.0.7".parse().ok(),
             action: "DELETE /admin/v1/tokens/a".to_owned(),
-            tenant: String::new(),
+            tenant: "shop".to_owned(),
             status: 401,
             change: String::new(),
             reason: "no credentials".to_owned(),
         };
         let text = table(&[record]);
-        assert!(text.contains("2026-11-21T21:46:40Z") && text.contains("tokens/a: no credentials"), "{text}");
+        assert!(
+            text.contains("2026-11-21T21:46:40Z") && text.contains("tokens/a: no credentials (tenant shop)"),
+            "{text}"
+        );
     }
 }
