@@ -130,16 +130,14 @@ fn add(node: &Node, flags: &AddFlags, is_json: bool) -> Result<(), Error> {
         node.ask_new_route("keep", node.request(Method::POST, RULES).json(&new))?
     };
     out::document(is_json, &receipt, || receipt_text(&receipt))?;
+    for warning in &receipt.warnings {
+        out::note(format_args!("warning: {warning}"))?;
+    }
     if flags.dry_run || flags.no_wait {
         return Ok(());
     }
     out::note("copying the stored traces; the cluster goes on after Ctrl-C")?;
     block_on(follow(node, &receipt.name))?;
-    if flags.with_logs.is_some() {
-        out::note(
-            "before you shorten a retention, check that `trine keep list` counts log lines; an id in a line's text needs a parser, such as | json",
-        )?;
-    }
     out::note("done; further traces are copied once they are an hour old")
 }
 

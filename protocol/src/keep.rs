@@ -32,6 +32,8 @@ pub struct KeepReceipt {
     pub needs_force: bool,
     /// Whether the tenant had the same rule before.
     pub existed: bool,
+    /// Signs that the rule keeps less than is meant.
+    pub warnings: Vec<String>,
     /// The setting `retention.kept`; 0 for ever.
     pub retention_ms: u64,
 }

@@ -72,6 +72,10 @@ pub(super) async fn add(call: Call) -> Outcome {
             SHARE_UNFORCED_MAX * 100.0
         )));
     }
+    let mut warnings = Vec::new();
+    if let Some(query) = &rule.logs {
+        warnings.extend(check::trace_ids(&call, query, last_day_ns(&call)).await);
+    }
     let change = change_of(&rule, &new);
     if !new.dry_run {
         call.api.savings().change(&call.tenant, Change::AddKeep(rule)).await?;
@@ -83,6 +87,7 @@ pub(super) async fn add(call: Call) -> Outcome {
         estimate,
         needs_force: too_much.is_some(),
         existed: !is_new,
+        warnings,
         retention_ms: check::retention_ms(&call),
     };
     recorded(&receipt, change)
@@ -139,11 +144,14 @@ fn check_rule(call: &Call, rule: &KeepRule, is_forced: bool) -> Result<bool, Api
 
 async fn estimate(call: &Call, rule: &KeepRule, timeout_ms: Option<i64>) -> Result<KeepEstimate, ApiError> {
     let ctx = call.api.query_context(&call.tenant, timeout_ms, true);
-    let now_ns = call.api.now_ns();
-    let found =
-        estimate_keeping(&call.scatter(), &ctx, &rule.traces, rule.share_ppm, (now_ns - DAY_NS, now_ns)).await?;
+    let found = estimate_keeping(&call.scatter(), &ctx, &rule.traces, rule.share_ppm, last_day_ns(call)).await?;
     let share = (found.bytes as f64 / found.total_bytes.max(1) as f64).min(1.0);
     Ok(KeepEstimate { traces: found.traces, spans: found.spans, bytes: found.bytes, share })
+}
+
+fn last_day_ns(call: &Call) -> (i64, i64) {
+    let now_ns = call.api.now_ns();
+    (now_ns - DAY_NS, now_ns)
 }
 
 fn not_estimated(error: ApiError) -> ApiError {

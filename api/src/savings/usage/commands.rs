@@ -1,9 +1,11 @@
 //! The commands that rows offer. Stored names enter a command only here, quoted for a shell.
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use trine_protocol::tenant::TENANT_OWN;
 use trine_protocol::usage::UsageRow;
+use trine_query::drop_rules::TenantDrops;
 use trine_query::promql;
 use trine_query::usage::{METRIC, SERVICE};
 use trine_store::index::Matcher;
@@ -35,6 +37,7 @@ pub(super) struct Offers {
     /// Whether the tenant is that of the nodes' own telemetry.
     is_own: bool,
     makers: Makers,
+    drops: Option<Arc<TenantDrops>>,
     /// Labels that no demotion is offered for: [`NEEDED`], and those that readers select by.
     needed: HashSet<String>,
     /// The tenant's rules for streams, which a new value must repeat, and a shorter retention in days.
@@ -55,6 +58,7 @@ impl Offers {
         Self {
             needed,
             makers,
+            drops: api.ingest().drops(tenant),
             is_own: tenant == TENANT_OWN,
             tenant_flag: format!("--tenant={}", word(tenant)),
             streams: known.map(|rules| (rules, days)),
@@ -73,6 +77,10 @@ impl Offers {
         {
             return (format!("trine {command} {}", self.tenant_flag), effect);
         }
+        if let Some(rule) = self.rule_for(subject) {
+            let effect = format!("It only lists the rules. The drop rule {rule} already covers new data of this row.");
+            return (format!("trine drop list {}", self.tenant_flag), effect);
+        }
         let (name, query) = (rule_name(subject), word(&subject.query()));
         let (command, effect) = match subject {
             Subject::Metric(_) => (format!("drop add {name} --metrics {query}"), "drops new samples of this metric"),
@@ -87,6 +95,19 @@ impl Offers {
             ),
         };
         self.dry_run(&command, effect)
+    }
+
+    /// Names an active drop rule for all series of a metric, or with the query of a row of logs.
+    fn rule_for(&self, subject: &Subject) -> Option<&str> {
+        let (drops, query) = (self.drops.as_ref()?, subject.query());
+        let active = |signal| drops.with_matchers(signal).filter(|(rule, _)| rule.is_active());
+        let (rule, _) = match subject {
+            Subject::Metric(name) => active(Signal::Metrics)
+                .find(|(_, all)| all.iter().all(|one| one.name == METRIC && one.matches(name)))?,
+            Subject::Lines { .. } => active(Signal::Logs).find(|(rule, _)| rule.selector == query)?,
+            Subject::Spans { .. } => return None,
+        };
+        Some(&rule.name)
     }
 
     fn dry_run(&self, command: &str, effect: &str) -> (String, String) {
@@ -114,6 +135,7 @@ impl Offers {
             .iter_mut()
             .filter(|row| row.signal == Signal::Metrics.as_str() && !row.readers.is_empty() && is_label_name(&row.what))
             .filter(|row| !self.is_own && self.makers.offer(&row.what).is_none())
+            .filter(|row| self.rule_for(&Subject::Metric(row.what.clone())).is_none())
             .take(DEMOTIONS_MAX)
             .collect();
         for row in read {

@@ -47,6 +47,7 @@ export interface KeepRuleList {
 export interface KeepReceipt {
   estimate: { traces: number; spans: number; share: number } | null;
   needs_force: boolean;
+  warnings: string[];
 }
 
 export interface KeptTrace {

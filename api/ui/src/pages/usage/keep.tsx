@@ -78,13 +78,14 @@ function Rules({ mayChange }: { mayChange: boolean }) {
   );
 }
 
-function effectOf({ estimate, needs_force: needsForce }: KeepReceipt) {
+function effectOf({ estimate, needs_force: needsForce, warnings }: KeepReceipt) {
   const amount =
     estimate &&
     `The rule would keep about ${inUnit(estimate.share, 'share')} of the last day's bytes: ${counted(estimate.traces, 'trace')} with ${counted(estimate.spans, 'span')}.`;
   return (
     <>
       <Notices tone="info" texts={[amount ?? 'The amount could not be counted.']} />
+      <Notices tone="warn" texts={warnings} />
       {needsForce && (
         <Notices tone="warn" texts={['Over 20 % is rarely meant. Narrow the query, or lower the share.']} />
       )}

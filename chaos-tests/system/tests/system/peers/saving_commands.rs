@@ -77,6 +77,23 @@ async fn keep_waits_for_the_stored_traces_and_queries_name_the_copies() {
 }
 
 #[tokio::test]
+async fn keep_warns_of_a_query_that_finds_no_line_with_a_trace_id() {
+    let (cluster, time_ns) = (start().await, now_ns() - MINUTE_NS);
+    push(&cluster, "default", "cart", 1, time_ns).await;
+    let lines = json!({"streams": [{"stream": {"app": "web"}, "values": [[time_ns.to_string(), "traceID=1a"]]}]});
+    let headers = [("content-type", "application/json")];
+    cluster.http.post("/loki/api/v1/push", &headers, lines.to_string().into()).await.success().unwrap();
+    let add = "keep add all --traces {} --dry-run --with-logs";
+    trine(&cluster, &format!("{add} {{app=`wbe`}}"), 0, &["warning: ", "check its labels"]).await;
+    for query in ["{app=`web`}", "{app=`web`}|json"] {
+        trine(&cluster, &format!("{add} {query}"), 0, &["no line with a trace id", "parser"]).await;
+    }
+    for query in ["{service_name=`cart`}", "({app=`web`}|logfmt)#comment"] {
+        assert_eq!(document(&cluster, &format!("{add} {query}")).await["warnings"], json!([]), "{query}");
+    }
+}
+
+#[tokio::test]
 async fn drop_names_the_readers_and_queries_name_the_rule() {
     let cluster = start().await;
     push(&cluster, "default", "cart", 1, now_ns() - MINUTE_NS).await;
@@ -110,7 +127,11 @@ async fn drop_names_the_readers_and_queries_name_the_rule() {
     let later_s = from_ms / 1000 + 2;
     trine(&cluster, &format!("query promql queue --time {later_s}"), 0, &["warning: ", "no-queue"]).await;
     trine(&cluster, &format!("query logql {{service_name=`mail`}} --end {later_s}"), 0, &["no-mail"]).await;
+    let offered = document(&cluster, "usage --signal logs").await["rows"][0]["command"].take();
+    run_in_shell(&cluster, &text(&offered).replace("--dry-run", ""));
+    trine(&cluster, "usage --commands", 0, &["no-queue already covers", "The drop rule cart-debug-"]).await;
     trine(&cluster, "drop remove no-queue", 0, &["stored again"]).await;
+    trine(&cluster, "usage --commands", 0, &["drop add queue-"]).await;
     trine(&cluster, "drop remove unknown", 1, &["404"]).await;
     trine(&cluster, "drop list", 0, &["DROPPED", "{service_name=`mail`}"]).await;
 }
