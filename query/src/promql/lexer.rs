@@ -173,10 +173,14 @@ fn shortened(text: &str) -> String {
 ///
 /// An error ends the tokens: what was cut before it is returned beside it, since the parser may find an earlier mistake.
 pub(super) fn tokens(input: &str) -> (Vec<Token<'_>>, Option<SyntaxError>) {
-    let mut lexer = Lexer { input, pos: 0, out: Vec::new(), parens: 0, braces: false, brackets: false, colon: false };
+    let out = Vec::with_capacity(USUAL_TOKENS);
+    let mut lexer = Lexer { input, pos: 0, out, parens: 0, braces: false, brackets: false, colon: false };
     let error = lexer.run().err();
     (lexer.out, error)
 }
+
+/// Tokens of a small query.
+const USUAL_TOKENS: usize = 24;
 
 struct Lexer<'a> {
     input: &'a str,

@@ -56,7 +56,7 @@ impl<'a> Parser<'a> {
             match label.tok {
                 Tok::Ident => {
                     self.next()?;
-                    let Some(m) = self.comparison(label.text.to_owned(), label.span)? else {
+                    let Some(m) = self.comparison(label.text, label.span)? else {
                         return self.unexpected("label matching", "label matching operator");
                     };
                     out.push(m);
@@ -64,7 +64,7 @@ impl<'a> Parser<'a> {
                 Tok::Str => {
                     self.next()?;
                     let text = unquote(&label)?;
-                    match self.comparison(text.clone(), label.span)? {
+                    match self.comparison(&text, label.span)? {
                         Some(m) => out.push(m),
                         None => out.push(matcher(METRIC_NAME, MatchOp::Eq, text, label.span)?),
                     }
@@ -79,7 +79,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The operator and value after a label name, if there is an operator.
-    fn comparison(&mut self, name: String, span: Span) -> Parse<Option<Matcher>> {
+    fn comparison(&mut self, name: &str, span: Span) -> Parse<Option<Matcher>> {
         let op = match self.peek()?.tok {
             Tok::Assign => MatchOp::Eq,
             Tok::NotEqual => MatchOp::NotEq,
@@ -89,7 +89,7 @@ impl<'a> Parser<'a> {
         };
         self.next()?;
         let value = self.expect(Tok::Str, "label matching", "string")?;
-        matcher(&name, op, unquote(&value)?, span).map(Some)
+        matcher(name, op, unquote(&value)?, span).map(Some)
     }
 
     pub(super) fn postfix(&mut self, mut expr: Expr) -> Parse<Expr> {
