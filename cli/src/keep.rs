@@ -138,6 +138,9 @@ fn add(node: &Node, flags: &AddFlags, is_json: bool) -> Result<(), Error> {
     }
     out::note("copying the stored traces; the cluster goes on after Ctrl-C")?;
     block_on(follow(node, &receipt.name))?;
+    if flags.with_logs.is_some() {
+        out::note("before you shorten a retention, check the count of log lines in `trine keep list`")?;
+    }
     out::note("done; further traces are copied once they are an hour old")
 }
 

@@ -60,7 +60,7 @@ impl Receipt {
         match self.kept_copies {
             0 => self.amount.to_string(),
             count if self.amount.lines.is_some() => format!("{} and {}", self.amount, counted(count, "kept line[s]")),
-            count => format!("{} ({count} of them kept)", self.amount),
+            count => format!("{} ({count} of them with a kept copy)", self.amount),
         }
     }
 }

@@ -17,11 +17,11 @@ pub(super) fn receipt(receipt: &Receipt, has_range: bool) -> String {
     };
     let mut lines = vec![format!("{verb} {samples}{} of the tenant {tenant}.", receipt.summary())];
     if receipt.is_empty() && receipt.copies.is_some() {
-        lines.push("Expired data is not counted. All of it in the time range is erased, too.".to_owned());
+        lines.push("The count leaves out expired data, which this deletion erases from the disks.".to_owned());
     }
     lines.extend(ids(&receipt.trace_ids));
     if !receipt.unknown_trace_ids.is_empty() {
-        lines.push("Not found, and so not deleted:".to_owned());
+        lines.push("Not found, or already expired:".to_owned());
         lines.extend(ids(&receipt.unknown_trace_ids));
     }
     if receipt.dry_run && receipt.needs_force {

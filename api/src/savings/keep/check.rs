@@ -33,13 +33,15 @@ pub(super) async fn trace_ids(call: &Call, query: &str, (start_ns, end_ns): (i64
         let found = logql::query_range(&call.scatter(), &ctx, &search).await?.value;
         Ok(matches!(found, LogValue::Streams(streams) if !streams.is_empty()))
     };
-    let has_id = TRACE_ID_LABELS.map(|label| format!("{label}=~`[0-9a-fA-F]+`")).join(" or ");
+    let has_id = TRACE_ID_LABELS.map(|label| format!("{label}=~`0*[1-9a-fA-F][0-9a-fA-F]{{0,31}}`")).join(" or ");
     let advice = "an id in the text needs a parser such as `| json`, and a name such as trace_id";
     match tokio::try_join!(has_line(String::new()), has_line(format!(" | {has_id}"))) {
         Ok((_, true)) => None,
-        Ok((false, _)) => Some("the query for logs matches no line of the last day; check its labels".to_owned()),
+        Ok((false, _)) => {
+            Some("the query for logs matches no line of the last day; check its labels and filters".to_owned())
+        }
         Ok((true, _)) => Some(format!("the query for logs finds no line with a trace id in the last day; {advice}")),
-        Err(error) => Some(format!("the search for a line with a trace id has failed: {error}; {advice}")),
+        Err(error) => Some(format!("the query for logs could not be checked for trace ids: {error}")),
     }
 }
 

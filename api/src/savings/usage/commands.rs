@@ -1,13 +1,13 @@
 //! The commands that rows offer. Stored names enter a command only here, quoted for a shell.
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 use trine_protocol::tenant::TENANT_OWN;
 use trine_protocol::usage::UsageRow;
 use trine_query::drop_rules::TenantDrops;
-use trine_query::promql;
 use trine_query::usage::{METRIC, SERVICE};
+use trine_query::{logql, promql};
 use trine_store::index::Matcher;
 use trine_store::model::Signal;
 use trine_store::model::labels::is_label_name;
@@ -38,6 +38,8 @@ pub(super) struct Offers {
     is_own: bool,
     makers: Makers,
     drops: Option<Arc<TenantDrops>>,
+    /// Names of the active drop rules for lines, by their queries in the usual spelling.
+    line_rules: HashMap<String, String>,
     /// Labels that no demotion is offered for: [`NEEDED`], and those that readers select by.
     needed: HashSet<String>,
     /// The tenant's rules for streams, which a new value must repeat, and a shorter retention in days.
@@ -55,10 +57,16 @@ impl Offers {
             serde_json::from_str::<Vec<Value>>(&rules).ok().filter(|_| days > 0 && rules.len() <= RULES_BYTES_MAX);
         let terms = notes.iter().filter(|note| note.signal == Signal::Metrics as u8).flat_map(|note| &note.matchers);
         let needed = terms.map(|term| term.0.as_str()).chain(NEEDED).map(str::to_owned).collect();
+        let drops = api.ingest().drops(tenant);
+        let active =
+            drops.iter().flat_map(|drops| drops.with_matchers(Signal::Logs)).filter(|(rule, _)| rule.is_active());
+        let line_rules =
+            active.filter_map(|(rule, _)| Some((usual_spelling(&rule.selector)?, rule.name.clone()))).collect();
         Self {
             needed,
             makers,
-            drops: api.ingest().drops(tenant),
+            drops,
+            line_rules,
             is_own: tenant == TENANT_OWN,
             tenant_flag: format!("--tenant={}", word(tenant)),
             streams: known.map(|rules| (rules, days)),
@@ -78,7 +86,7 @@ impl Offers {
             return (format!("trine {command} {}", self.tenant_flag), effect);
         }
         if let Some(rule) = self.rule_for(subject) {
-            let effect = format!("It only lists the rules. The drop rule {rule} already covers new data of this row.");
+            let effect = format!("It only lists the rules. The drop rule {rule} already applies to this row.");
             return (format!("trine drop list {}", self.tenant_flag), effect);
         }
         let (name, query) = (rule_name(subject), word(&subject.query()));
@@ -97,17 +105,19 @@ impl Offers {
         self.dry_run(&command, effect)
     }
 
-    /// Names an active drop rule for all series of a metric, or with the query of a row of logs.
-    fn rule_for(&self, subject: &Subject) -> Option<&str> {
-        let (drops, query) = (self.drops.as_ref()?, subject.query());
-        let active = |signal| drops.with_matchers(signal).filter(|(rule, _)| rule.is_active());
-        let (rule, _) = match subject {
-            Subject::Metric(name) => active(Signal::Metrics)
-                .find(|(_, all)| all.iter().all(|one| one.name == METRIC && one.matches(name)))?,
-            Subject::Lines { .. } => active(Signal::Logs).find(|(rule, _)| rule.selector == query)?,
-            Subject::Spans { .. } => return None,
-        };
-        Some(&rule.name)
+    /// Names an active drop rule for all series of a metric, or with the query or the selector of a row of logs.
+    fn rule_for(&self, subject: &Subject) -> Option<&String> {
+        let drops = self.drops.as_ref()?;
+        match subject {
+            Subject::Metric(name) => drops.with_matchers(Signal::Metrics).find_map(|(rule, matchers)| {
+                let has_all = matchers.iter().all(|one| one.name == METRIC && one.matches(name));
+                (has_all && rule.is_active()).then_some(&rule.name)
+            }),
+            Subject::Lines { selector, .. } => {
+                [&subject.query(), selector].into_iter().find_map(|query| self.line_rules.get(&usual_spelling(query)?))
+            }
+            Subject::Spans { .. } => None,
+        }
     }
 
     fn dry_run(&self, command: &str, effect: &str) -> (String, String) {
@@ -148,6 +158,10 @@ impl Offers {
             }
         }
     }
+}
+
+fn usual_spelling(query: &str) -> Option<String> {
+    Some(logql::parse(query).ok()?.to_string())
 }
 
 /// The words of a row, and a hash that tells similar rows apart.

@@ -107,7 +107,7 @@ async fn traces_vanish_at_once_on_every_node_and_come_back_by_a_cancellation() {
         &cluster,
         &format!("delete traces {QUERY} --tenant a --dry-run"),
         0,
-        &["8 traces with 16 spans (2 of them kept)"],
+        &["8 traces with 16 spans (2 of them with a kept copy)"],
     )
     .await;
     assert_seen(&cluster, "a", true).await;

@@ -129,9 +129,10 @@ async fn drop_names_the_readers_and_queries_name_the_rule() {
     trine(&cluster, &format!("query logql {{service_name=`mail`}} --end {later_s}"), 0, &["no-mail"]).await;
     let offered = document(&cluster, "usage --signal logs").await["rows"][0]["command"].take();
     run_in_shell(&cluster, &text(&offered).replace("--dry-run", ""));
-    trine(&cluster, "usage --commands", 0, &["no-queue already covers", "The drop rule cart-debug-"]).await;
+    trine(&cluster, "usage --commands", 0, &["no-queue already applies", "The drop rule cart-debug-"]).await;
     trine(&cluster, "drop remove no-queue", 0, &["stored again"]).await;
-    trine(&cluster, "usage --commands", 0, &["drop add queue-"]).await;
+    push(&cluster, "default", "mail", 3, now_ns() - MINUTE_NS).await;
+    trine(&cluster, "usage --commands", 0, &["drop add queue-", "no-mail already applies"]).await;
     trine(&cluster, "drop remove unknown", 1, &["404"]).await;
     trine(&cluster, "drop list", 0, &["DROPPED", "{service_name=`mail`}"]).await;
 }
