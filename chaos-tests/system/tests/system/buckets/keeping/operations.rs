@@ -83,6 +83,13 @@ async fn a_restore_finishes_an_open_pass_before_the_expiry() {
     add_rule(&shop, "errors", ERRORS).await;
     steer_pass(&old, &shop, "--pause").await;
     trine(&old, EXPIRE, 0, &[]).await;
+    // A restore leaves out a change that still waits.
+    until("the shorter retention", TIMEOUT, || async {
+        let changes = old.http.json("/admin/v1/settings", &[]).await["changes"].take();
+        let is_waiting = items(&changes).iter().any(|change| change["state"] == "waiting");
+        if is_waiting { Err(changes.to_string()) } else { Ok(()) }
+    })
+    .await;
     old.crash().await;
     proxy.faults().outage = None;
     let temporary = tempfile::tempdir().unwrap();
