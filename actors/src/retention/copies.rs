@@ -3,7 +3,10 @@
 //! A request hides all copies, and removes those that are written before its removal begins. So hidden data is copied while its
 //! request can be cancelled, and only a write at the end of the cancel window needs care. Its writer may die just then, so
 //! replicas also look for late copies of traces.
-use tracing::error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::{error, warn};
 use trine_store::memory::Account;
 use trine_store::model::tenant::Companion;
 use trine_store::rows::{self, RowsView};
@@ -11,10 +14,11 @@ use trine_store::rows::{self, RowsView};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::host::clock::unix_ms;
-use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
+use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
 
 /// No write begins so shortly before the end of a cancel window.
 const MARGIN_MS: u64 = 10_000;
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The data must be read again.
 #[derive(Debug, thiserror::Error)]
@@ -87,28 +91,50 @@ impl CopyGuard {
     }
 
     /// Runs a write into the companion. A removal that begins during the write is repeated for the companion.
-    pub(crate) async fn write<F: Future>(&self, context: &NodeContext, write: F) -> Result<F::Output, Overtaken> {
+    pub(crate) async fn write<F: Future>(&self, context: &Arc<NodeContext>, write: F) -> Result<F::Output, Overtaken> {
         self.check(context)?;
         let outcome = write.await;
-        let repeats = self.repeats(&context.meta(), unix_ms());
-        for request in repeats {
-            if let Err(cause) =
-                context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Request(request))).await
-            {
-                error!(
-                    tenant = self.tenant,
-                    error = chain(&cause),
-                    "a kept copy may have outlived its deletion; delete it again"
-                );
-            }
+        // A removal overtakes only the writes that are under way, so these tasks are few.
+        for request in self.repeats(&context.meta(), unix_ms()) {
+            tokio::spawn(repeat(context.clone(), request));
         }
         self.check(context).map(|()| outcome)
     }
 
+    /// The requests that must be repeated.
     fn repeats(&self, meta: &MetaState, now_ms: u64) -> Vec<LineDelete> {
         let new = meta.line_deletes.requests().iter().filter(|request| self.is_overtaken_by(request, now_ms));
-        new.filter(|request| phase(request, now_ms) == Phase::Final).map(repeat_of).collect()
+        new.filter(|request| phase(request, now_ms) == Phase::Final).cloned().collect()
     }
+}
+
+/// Repeats a request for the companion. A retry is safe, because the metadata takes an id only once.
+async fn repeat(context: Arc<NodeContext>, first: LineDelete) {
+    let command = Command::ChangeLineDeletes(LineDeleteChange::Request(repeat_of(&first)));
+    let submitted = submit_while_listed(first.id, || context.meta(), || context.meta_command(&command));
+    if context.unless_stopped(submitted).await != Some(true) {
+        error!(
+            id = first.id,
+            tenant = first.tenant,
+            "a kept copy may have outlived its deletion; delete it again, unless you have cancelled that"
+        );
+    }
+}
+
+/// Retries until the request `id` is cancelled or forgotten. Returns whether a try succeeded.
+async fn submit_while_listed<T, F: Future<Output = Result<T, meta::Error>>>(
+    id: u64,
+    mut meta: impl FnMut() -> Arc<MetaState>,
+    mut submit: impl FnMut() -> F,
+) -> bool {
+    while meta().line_deletes.get(id).is_some_and(|first| first.state != LineDeleteState::Cancelled) {
+        match submit().await {
+            Ok(_) => return true,
+            Err(cause) => warn!(id, error = chain(&cause), "a deletion of kept copies was not taken, retrying"),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    false
 }
 
 /// The same request for the companion alone.
@@ -131,11 +157,10 @@ pub(crate) fn has_traces(mut view: RowsView, request: &LineDelete, memory: &Acco
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use LineDeleteState::{Cancelled, Hidden, Hiding, Processed};
 
     use super::*;
+    use crate::error::wire_text::Refusal;
 
     const DUE_MS: u64 = 60_000;
 
@@ -157,8 +182,20 @@ mod tests {
         let repeated =
             |now_ms| guard.repeats(&later, now_ms).into_iter().map(|request| request.query).collect::<String>();
         assert_eq!([DUE_MS, DUE_MS + 1].map(repeated), ["1", "12"]);
-        assert_eq!(guard.repeats(&later, 0)[0].tenant, Companion::Kept.of("t"));
+        assert_eq!(repeat_of(&guard.repeats(&later, 0)[0]).tenant, Companion::Kept.of("t"));
         assert!(CopyGuard::at(&meta(&[]), "u", 0).repeats(&later, 0).is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_repeat_is_retried_until_it_is_taken_or_cancelled() {
+        for (last, expected) in [(&[Processed][..], (true, 0)), (&[Cancelled], (false, 1)), (&[], (false, 1))] {
+            let full = Refusal::LineDeletesFull { whose: String::new(), bytes_max: 1 };
+            let mut answers = [Err(meta::Error::Late), Err(full.into()), Ok(())].into_iter();
+            let mut metas = [meta(&[Hidden]), meta(&[Hidden]), meta(last)].map(Arc::new).into_iter();
+            let submit = || std::future::ready(answers.next().unwrap());
+            let is_taken = submit_while_listed(0, || metas.next().unwrap(), submit).await;
+            assert_eq!((is_taken, answers.len()), expected);
+        }
     }
 
     #[test]
