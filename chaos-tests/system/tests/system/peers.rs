@@ -111,6 +111,16 @@ async fn until_settings(cluster: &Cluster) {
     }
 }
 
+/// Waits until every change of the settings is past its delay.
+pub(crate) async fn until_in_force(cluster: &Cluster) {
+    until("the changed settings", TIMEOUT, || async {
+        let changes = cluster.http.json("/admin/v1/settings", &[]).await["changes"].take();
+        let is_waiting = items(&changes).iter().any(|change| change["state"] == "waiting");
+        if is_waiting { Err(changes.to_string()) } else { Ok(()) }
+    })
+    .await;
+}
+
 /// Changes the settings of a tenant.
 async fn set(cluster: &Cluster, tenant: &str, settings: Value) {
     until_settings(cluster).await;

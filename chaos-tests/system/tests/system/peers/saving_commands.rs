@@ -3,7 +3,7 @@ use serde_json::json;
 use trine_test_kit::{Cluster, binary, now_ns, output_of, until};
 
 use super::deleted_traces::until_deletions;
-use super::{TIMEOUT, client, items, text, until_settings};
+use super::{TIMEOUT, client, items, text, until_in_force, until_settings};
 use crate::backup::{document, trine};
 
 const MINUTE_NS: i64 = 60_000_000_000;
@@ -180,11 +180,6 @@ async fn each_offered_command_runs_in_a_shell_whatever_the_names() {
         assert!(text(&row["command"]).contains("logs.retention_stream"), "{row}");
         run_in_shell(&cluster, text(&row["command"]));
         // A setting takes one change at a time.
-        until("the new retention", TIMEOUT, || async {
-            let changes = cluster.http.json("/admin/v1/settings", &[]).await["changes"].take();
-            let is_waiting = items(&changes).iter().any(|change| change["state"] == "waiting");
-            if is_waiting { Err(changes.to_string()) } else { Ok(()) }
-        })
-        .await;
+        until_in_force(&cluster).await;
     }
 }

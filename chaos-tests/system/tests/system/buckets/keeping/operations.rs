@@ -9,6 +9,7 @@ use crate::backup::trine;
 use crate::buckets::backups::{TIMEOUT, behind_a_proxy, nodes};
 use crate::buckets::tier::begin;
 use crate::harness::cold::evict_all;
+use crate::peers::until_in_force;
 
 #[tokio::test]
 async fn a_restore_brings_back_copies_and_rules() {
@@ -84,12 +85,7 @@ async fn a_restore_finishes_an_open_pass_before_the_expiry() {
     steer_pass(&old, &shop, "--pause").await;
     trine(&old, EXPIRE, 0, &[]).await;
     // A restore leaves out a change that still waits.
-    until("the shorter retention", TIMEOUT, || async {
-        let changes = old.http.json("/admin/v1/settings", &[]).await["changes"].take();
-        let is_waiting = items(&changes).iter().any(|change| change["state"] == "waiting");
-        if is_waiting { Err(changes.to_string()) } else { Ok(()) }
-    })
-    .await;
+    until_in_force(&old).await;
     old.crash().await;
     proxy.faults().outage = None;
     let temporary = tempfile::tempdir().unwrap();
