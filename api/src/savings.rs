@@ -9,7 +9,7 @@ use trine_query::savings::Change;
 
 use crate::backend::NotChanged;
 use crate::credentials::Changed;
-use crate::error::ApiError;
+use crate::error::{ApiError, Family};
 use crate::request::call::{Call, Outcome};
 use crate::request::reply;
 use crate::state::Api;
@@ -46,5 +46,12 @@ fn author(call: &Call) -> String {
 fn recorded(document: &impl Serialize, change: String) -> Outcome {
     let mut response = reply::document(document)?;
     response.extensions_mut().insert(Changed(change));
+    Ok(response)
+}
+
+/// Refuses a rule that needs force. The audit trail gets its name, and not the text, which may quote a query.
+fn needs_force(rule: &str, text: String) -> Outcome {
+    let mut response = ApiError::Conflict(text).respond(Family::Admin);
+    response.extensions_mut().insert(Changed(format!("refused {rule}, which needs force")));
     Ok(response)
 }

@@ -308,7 +308,9 @@ impl Node for NodeService {
     async fn notes(&self, request: Request<NotesRequest>) -> Result<Response<NotesReply>, Status> {
         let NotesRequest { to, tenant } = request.into_inner();
         self.check(to.as_ref())?;
-        let document = self.context.notes.get().map(|notes| notes.tell(&tenant)).unwrap_or_default();
+        let notes = self.context.notes.get().cloned();
+        let tell = tokio::task::spawn_blocking(move || notes.map(|notes| notes.tell(&tenant)).unwrap_or_default());
+        let document = tell.await.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(NotesReply { document: document.into() }))
     }
 

@@ -9,7 +9,7 @@ use trine_query::savings::{Change, DROP_LEAD_MS, DropRule, SHARE_ALL};
 use trine_query::{drop_rules, logql};
 use trine_store::model::Signal;
 
-use super::{author, check_request, recorded, try_change};
+use super::{author, check_request, needs_force, recorded, try_change};
 use crate::error::{ApiError, Family};
 use crate::loki::delete::without_audit_trail;
 use crate::request::call::{Call, Outcome, delete, get, ingest, parse_like};
@@ -46,7 +46,7 @@ async fn add(call: Call) -> Outcome {
     if may_object && !receipt.objections.is_empty() {
         let reasons = receipt.objections.join(", and ");
         let text = format!("the rule was not added, because {reasons}; narrow it, or add --force (\"force\": true)");
-        return Err(ApiError::Conflict(text));
+        return needs_force(&format!("drop rule {}", rule.name), text);
     }
     let verb = if is_new { "added" } else { "repeated" };
     let how = if new.force { " by force" } else { "" };

@@ -58,7 +58,7 @@ pub fn note_rules(api: &Api, tenant: &str, language: group::Language, rules: &[g
     }
 }
 
-/// Returns this node's table of a tenant, for another node.
+/// Returns this node's table of a tenant, for a report. Blocks the thread.
 pub fn tell(api: &Api, tenant: &str) -> Vec<u8> {
     observes(api);
     serde_json::to_vec(&api.notes().sheet(tenant, api.now_ms(), false)).unwrap_or_default()

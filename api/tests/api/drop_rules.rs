@@ -98,11 +98,14 @@ async fn a_refusal_names_spared_metrics_and_the_reads_of_clients() {
 }
 
 #[tokio::test]
-async fn the_audit_trail_gets_no_filter() {
+async fn the_audit_trail_gets_the_name_and_no_filter() {
     let client = Client::new();
     let mut audit = client.api.audit().unwrap();
     ask(&client, rule("logs", "{app=`a`} |= `hunter2`", json!({})), 200, "nothing").await;
     assert_eq!(audit.try_recv().unwrap().change, r#"added drop rule noise for logs, keep 0: {app="a"} with filters"#);
+    write(&client, "m", 150, &[(2, sample(NOW_MS, 1.0))]).await;
+    ask(&client, rule("metrics", "m", json!({"name": "all"})), 409, "--force").await;
+    assert_eq!(audit.try_recv().unwrap().change, "refused drop rule all, which needs force");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use super::check;
 use crate::error::{ApiError, Family};
 use crate::request::call::{Call, Outcome, parse_like};
 use crate::request::reply;
-use crate::savings::{author, check_request, recorded, try_change};
+use crate::savings::{author, check_request, needs_force, recorded, try_change};
 
 const EXAMPLE: &str = r#"{"name": "errors", "traces": "{ status = error }", "dry_run": true}"#;
 /// Largest share of the last day's bytes that a rule keeps without force.
@@ -66,11 +66,12 @@ pub(super) async fn add(call: Call) -> Outcome {
     };
     let too_much = estimate.filter(|estimate| is_new && estimate.share > SHARE_UNFORCED_MAX);
     if let Some(amount) = too_much.filter(|_| !new.force && !new.dry_run) {
-        return Err(ApiError::Conflict(format!(
+        let text = format!(
             "the rule keeps {amount}, which is more than {} %, so it was not added; narrow it, or add --share or \
              --force (\"force\": true)",
             SHARE_UNFORCED_MAX * 100.0
-        )));
+        );
+        return needs_force(&format!("keep rule {}", rule.name), text);
     }
     let mut warnings = Vec::new();
     if let Some(query) = &rule.logs {
