@@ -2,6 +2,7 @@
 //! So all nodes decide alike about a retry (P3).
 mod dropper;
 mod index;
+mod needles;
 #[cfg(test)]
 mod tests;
 
@@ -9,12 +10,12 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use aho_corasick::{AhoCorasick, MatchKind};
 use trine_store::index::Matcher;
 use trine_store::model::Signal;
 
 pub use self::dropper::{Dropped, Dropper, IncomingLine, SparedBy, StreamRules};
 use self::index::Index;
+use self::needles::{Needles, stride_of};
 use crate::error::{Error, Result};
 use crate::fragment::filter::refuse_in;
 use crate::logql::LineStages;
@@ -88,8 +89,8 @@ struct Compiled {
     matchers: Vec<Matcher>,
     /// `None` for series.
     stages: Option<LineStages>,
-    /// Whether each of its lines has one of the set's needles.
-    has_needles: bool,
+    /// The longest stride at which the set's needles find each of its lines. `None` if it has no needles.
+    stride: Option<usize>,
 }
 
 /// The rules of one signal.
@@ -100,7 +101,7 @@ struct RuleSet {
     rules: Vec<Compiled>,
     index: Index,
     /// Finds the literals of all line filters in one pass.
-    needles: Option<AhoCorasick>,
+    needles: Option<Needles>,
 }
 
 impl RuleSet {
@@ -113,10 +114,13 @@ impl RuleSet {
             index.push(&matchers);
             matchers.extend(stages.iter().flat_map(|s| &s.labels).filter(|m| m.name == "detected_level").cloned());
             let own = stages.as_ref().map(LineStages::needles).unwrap_or_default();
-            rules.push(Compiled { rule: rule.clone(), matchers, stages, has_needles: !own.is_empty() });
-            needles.extend(own);
+            let stride = stride_of(&own);
+            if stride.is_some() {
+                needles.extend(own.into_iter().map(|literal| (rules.len(), literal)));
+            }
+            rules.push(Compiled { rule: rule.clone(), matchers, stages, stride });
         }
-        let needles = AhoCorasick::builder().match_kind(MatchKind::LeftmostFirst).build(needles).ok();
+        let needles = (!needles.is_empty()).then(|| Needles::new(&needles));
         Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), rules, index, needles }
     }
 }

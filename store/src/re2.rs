@@ -8,7 +8,7 @@ mod escape;
 mod literals;
 
 use escape::{Escape, put_literal};
-pub use literals::required_literals;
+pub use literals::{has_rare_case, required_in_any_case, required_literals};
 
 /// Most repetitions that `{n,m}` may ask for.
 const REPEAT_MAX: u32 = 1000;

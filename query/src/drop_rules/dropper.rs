@@ -6,11 +6,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::RuleSet;
 use super::index::Verdicts;
+use super::needles::{RuleBits, bit_of, cheapest_stride};
 use crate::logql::LineBuffers;
 use crate::savings::SHARE_ALL;
 
-/// Fewest line filters of a stream for which one search of all their literals is faster.
-const NEEDLE_RULES_MIN: usize = 8;
+const GROUP_LEN: usize = RuleBits::BITS as usize;
 
 /// The dropped facts of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,9 +24,37 @@ pub struct Dropped {
 /// The rules whose selectors match a stream.
 #[derive(Debug)]
 pub struct StreamRules {
-    all: Vec<usize>,
-    /// Those that may match a line without any needle.
-    without_needles: Vec<usize>,
+    groups: Vec<Group>,
+    /// `None` if the rules' own filters are faster than a search of the needles.
+    stride: Option<usize>,
+    /// Whether a label filter names a label of the stream.
+    is_named: bool,
+}
+
+/// A stream's rules among [`GROUP_LEN`] neighbours.
+#[derive(Clone, Copy, Debug, Default)]
+struct Group {
+    with_needles: RuleBits,
+    /// Also those whose needles are too short for the stride.
+    without_needles: RuleBits,
+}
+
+impl StreamRules {
+    /// Returns the oldest rule that drops a line. Rules whose needles were not found are skipped.
+    #[inline]
+    fn first(&self, found: RuleBits, mut drops: impl FnMut(usize) -> bool) -> Option<usize> {
+        for (number, group) in self.groups.iter().enumerate() {
+            let mut left = group.without_needles | (group.with_needles & found);
+            while left != 0 {
+                let at = number * GROUP_LEN + left.trailing_zeros() as usize;
+                if drops(at) {
+                    return Some(at);
+                }
+                left &= left - 1;
+            }
+        }
+        None
+    }
 }
 
 /// A line as it would be stored.
@@ -87,10 +115,22 @@ impl<'a> Dropper<'a> {
 
     /// Returns the rules for the lines of a stream, if it has any.
     pub fn stream(&mut self, labels: &Labels) -> Option<StreamRules> {
-        self.select(labels.as_bytes()).then(|| StreamRules {
-            all: self.selected.clone(),
-            without_needles: self.selected.iter().copied().filter(|at| !self.set.rules[*at].has_needles).collect(),
-        })
+        if !self.select(labels.as_bytes()) {
+            return None;
+        }
+        let mut groups = vec![Group::default(); self.set.rules.len().div_ceil(GROUP_LEN)];
+        let stride = cheapest_stride(self.selected.iter().filter_map(|at| self.set.rules[*at].stride));
+        let mut is_named = false;
+        for &at in &self.selected {
+            let (rule, group) = (&self.set.rules[at], &mut groups[at / GROUP_LEN]);
+            is_named = is_named || rule.stages.as_ref().is_some_and(|stages| stages.names_label_of(labels));
+            if stride.is_some() && rule.stride >= stride {
+                group.with_needles |= bit_of(at);
+            } else {
+                group.without_needles |= bit_of(at);
+            }
+        }
+        Some(StreamRules { groups, stride, is_named })
     }
 
     /// Decides about a line. Of several matching rules, the one that keeps least prevails.
@@ -101,13 +141,13 @@ impl<'a> Dropper<'a> {
         metadata: impl Iterator<Item = (&'m str, &'m str)> + Clone,
     ) -> bool {
         let (set, time_ms) = (self.set, line.time_ns.div_euclid(1_000_000));
-        let lacks_needles = rules.all.len() >= rules.without_needles.len() + NEEDLE_RULES_MIN
-            && set.needles.as_ref().is_some_and(|needles| !needles.is_match(line.text));
-        let candidates = if lacks_needles { &rules.without_needles } else { &rules.all };
-        let rule = candidates.iter().copied().find(|at| {
-            let (rule, stages) = (&set.rules[*at].rule, set.rules[*at].stages.as_ref());
+        let search = set.needles.as_ref().zip(rules.stride);
+        let found = search.map_or(RuleBits::MAX, |(needles, stride)| needles.find(line.text, stride));
+        let stream = (line.stream, rules.is_named);
+        let rule = rules.first(found, |at| {
+            let (rule, stages) = (&set.rules[at].rule, set.rules[at].stages.as_ref());
             rule.applies_in((time_ms, time_ms))
-                && stages.is_some_and(|s| s.passes(line.stream, line.text, metadata.clone(), &mut self.buffers))
+                && stages.is_some_and(|s| s.passes(stream, line.text, metadata.clone(), &mut self.buffers))
                 && (rule.keep_ppm == 0 || lot(line, metadata.clone()) >= rule.keep_ppm)
         });
         self.count(rule, line.text.len() as u64)

@@ -54,6 +54,27 @@ proptest! {
             prop_assert_eq!(&found, &expected);
         }
     }
+
+    #[test]
+    fn a_line_counts_for_the_oldest_rule_whose_literal_it_has(
+        literals in vec(("[abé]{7,14}", "[abé]{3,30}", 0..4_u8), 1..200),
+        lines in vec(("[abé ]{0,12}", 0..400_usize, "[abé ]{0,12}"), 1..20),
+    ) {
+        let queries = literals.iter().map(|(one, other, app)| format!("{{app=`{app}`}} |= `{one}` or `{other}`"));
+        let drops = compiled(queries.enumerate().map(|(at, query)| rule(Signal::Logs, &at.to_string(), &query)).collect());
+        let stream = Labels::from_pairs([("app", literals[0].2.to_string().as_str())]).unwrap();
+        for (before, planted, behind) in lines {
+            let own = literals.get(planted / 2).map_or("", |(one, other, _)| if planted % 2 == 0 { one } else { other });
+            let text = format!("{before}{own}{behind}");
+            let expected = literals
+                .iter()
+                .position(|(one, other, app)| *app == literals[0].2 && (text.contains(one) || text.contains(other)));
+            let mut dropper = drops.dropper(Signal::Logs).unwrap();
+            let rules = dropper.stream(&stream).unwrap();
+            dropper.drops_line(&rules, IncomingLine { stream: &stream, text: &text, time_ns: 1, seed: 0 }, [].into_iter());
+            prop_assert_eq!(dropper.finish().by_rule, Vec::from_iter(expected.map(|at| (at.to_string(), 1))));
+        }
+    }
 }
 
 #[test]
@@ -79,6 +100,10 @@ fn a_rule_drops_the_lines_that_its_query_shows_also_among_many_rules() {
         ("| zone=`y`", json, false),
         ("|= `ready` or `Health`", json, true),
         ("|~ `(?i)/health`", json, true),
+        ("|= `/health`", json, false),
+        ("|~ `(?i)disk is full`", "Di\u{17f}k is FULL", true),
+        ("|~ `(?i)disk is full`", "Dis\u{212a} is FULL", true),
+        ("|~ `(?i)échec du disque`", "ÉCHEC du disque", true),
         ("!= `Health`", json, false),
         ("!= `Health`", "x", true),
         ("| json | status < 400 | detected_level=`debug`", json, true),
@@ -88,7 +113,7 @@ fn a_rule_drops_the_lines_that_its_query_shows_also_among_many_rules() {
         ("| detected_level=`debug` | logfmt | took < 1s |= `GET`", "method=GET took=3ms", true),
         ("| decolorize |= `ab`", "a\x1b[0mb", true),
     ] {
-        for others in [0, 20] {
+        for others in [0, 20, 140] {
             let other = |n: u32| rule(Signal::Logs, "other", &format!("{{app=`a`}} |= `word{n}`"));
             let own = rule(Signal::Logs, "own", &format!("{{app=`a`}} {stages}"));
             let drops = compiled((0..others).map(other).chain([own]).collect());

@@ -48,22 +48,28 @@ impl LineStages {
         Ok((log.matchers, Self { labels, texts, rest }))
     }
 
-    /// Literals of which each line that passes has one. Empty if none are known.
+    /// Literals of which each line that passes has one, in any case. Empty if none are known.
     pub(crate) fn needles(&self) -> Vec<Vec<u8>> {
-        let sets = self.texts.iter().flat_map(LineMatcher::needles);
+        let sets = self.texts.iter().flat_map(LineMatcher::needles_in_any_case);
         sets.max_by_key(|set| set.iter().map(Vec::len).min()).unwrap_or_default()
     }
 
-    /// Whether the query would show a line of one of its streams.
+    /// Whether one of the first label filters reads the stream, and not the structured metadata.
+    #[inline]
+    pub(crate) fn names_label_of(&self, stream: &Labels) -> bool {
+        self.labels.iter().any(|matcher| value_in(stream, matcher).is_some())
+    }
+
+    /// Whether the query would show a line of one of its streams. `is_named` must be set if [`Self::names_label_of`] holds.
     pub(crate) fn passes<'m>(
         &self,
-        stream: &Labels,
+        (stream, is_named): (&Labels, bool),
         line: &str,
         metadata: impl Iterator<Item = (&'m str, &'m str)> + Clone,
         buffers: &mut LineBuffers,
     ) -> bool {
-        let has_label = |matcher: &Matcher| match stream.iter_bytes().find(|pair| pair.0 == matcher.name.as_bytes()) {
-            Some((_, value)) => matcher.matches(&String::from_utf8_lossy(value)),
+        let has_label = |matcher: &Matcher| match is_named.then(|| value_in(stream, matcher)).flatten() {
+            Some(value) => matcher.matches(&String::from_utf8_lossy(value)),
             None => matcher.matches(metadata.clone().find(|pair| pair.0 == matcher.name).map_or("", |pair| pair.1)),
         };
         if !(self.labels.iter().all(has_label) && self.texts.iter().all(|text| text.keeps(line))) {
@@ -79,4 +85,8 @@ impl LineStages {
         metadata.for_each(|(name, value)| labels.push_metadata(&metadata_name(name), value));
         self.rest.process(&mut Cow::Borrowed(line), labels, 0).unwrap_or(false)
     }
+}
+
+fn value_in<'s>(stream: &'s Labels, matcher: &Matcher) -> Option<&'s [u8]> {
+    stream.iter_bytes().find(|pair| pair.0 == matcher.name.as_bytes()).map(|pair| pair.1)
 }

@@ -72,11 +72,23 @@ impl LineMatcher {
 
     /// Sets of literals. Each stored line that passes has a literal of every set.
     pub(in super::super) fn needles(&self) -> Vec<Vec<Vec<u8>>> {
+        self.needles_by(Term::needles)
+    }
+
+    /// The same within the limits of [`re2::required_in_any_case`].
+    pub(super) fn needles_in_any_case(&self) -> Vec<Vec<Vec<u8>>> {
+        self.needles_by(|term| match term {
+            Term::Regex(regex, _) => re2::required_in_any_case(regex),
+            _ => term.needles(),
+        })
+    }
+
+    fn needles_by(&self, needles: fn(&Term) -> Vec<Vec<Vec<u8>>>) -> Vec<Vec<Vec<u8>>> {
         let mut sets = match &self.terms[..] {
             _ if self.negated => Vec::new(),
-            [term] => term.needles(),
+            [term] => needles(term),
             terms => {
-                let best = |term: &Term| term.needles().into_iter().max_by_key(|set| set.iter().map(Vec::len).min());
+                let best = |term: &Term| needles(term).into_iter().max_by_key(|set| set.iter().map(Vec::len).min());
                 terms.iter().map(best).collect::<Option<Vec<_>>>().map(|sets| sets.concat()).into_iter().collect()
             }
         };
