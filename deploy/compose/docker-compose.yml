@@ -1,5 +1,5 @@
 # Three Trine nodes, a simulated shop that sends data, an Alertmanager, and a Grafana with data sources and dashboards, on one machine:
-#   docker load --input trine-0.3.0-image-amd64.tar
+#   docker load --input trine-0.4.0-image-amd64.tar
 #   docker compose -f deploy/compose/docker-compose.yml up
 # Grafana: http://localhost:3000, without a login. Web interface and APIs: http://localhost:9090, 9091 and 9092, one port per node.
 # Alertmanager: http://localhost:9093. It notifies nobody until alertmanager.yml has a receiver of yours.
@@ -7,7 +7,7 @@
 name: trine
 
 x-image: &image
-  image: ${TRINE_IMAGE:-trine:0.3.0}
+  image: ${TRINE_IMAGE:-trine:0.4.0}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]

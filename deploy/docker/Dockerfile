@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# Builds the image from source. From the root of the repository: docker build -f deploy/docker/Dockerfile -t trine:0.3.0 .
+# Builds the image from source. From the root of the repository: docker build -f deploy/docker/Dockerfile -t trine:0.4.0 .
 # deploy/release makes the same image without Docker, and reads the last stage of this file for that.
 FROM rust:1-slim-bookworm AS build
 WORKDIR /src

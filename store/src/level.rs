@@ -18,8 +18,10 @@ impl Level {
     /// Level of the third release. Blocks of rows have tables in pages, series outlive a seal, and log lines and spans
     /// can be sealed by themselves.
     pub const THIRD: Self = Self(3);
+    /// Level of the fourth release. Earlier releases refuse its data directories.
+    pub const FOURTH: Self = Self(4);
     /// Highest level that this release knows. A feature names the level that brought it, never this one.
-    pub const NEWEST: Self = Self::THIRD;
+    pub const NEWEST: Self = Self::FOURTH;
 
     /// `None` for a level that this release does not know.
     pub fn new(number: u32) -> Option<Self> {
@@ -37,7 +39,7 @@ impl Default for Level {
     }
 }
 
-/// The version that a node of this release announces, such as `0.3.0+level.3`.
+/// The version that a node of this release announces, such as `0.4.0+level.4`.
 pub fn announced(release: &str) -> String {
     format!("{release}{MARK}{}", Level::NEWEST.number())
 }
