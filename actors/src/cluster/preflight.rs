@@ -310,10 +310,10 @@ mod tests {
         let healing = Healing::open(dir.path()).unwrap();
         let with = config(dir.path(), &["127.0.0.2:1"]);
         let refused = || crate::error::chain(&identity(&with, &healing).unwrap_err());
-        let (path, body) = (dir.path().join("meta/meta.state"), [8, 0]);
+        let (path, body) = (dir.path().join("meta/meta.state"), [9, 0]);
         fs::write(&path, [b"TRNX".as_slice(), &body, blake3::hash(&body).as_bytes()].concat()).unwrap();
         let said = refused();
-        assert!(said.contains("version 8 is not known; this release reads versions 6 and 7"), "{said}");
+        assert!(said.contains("version 9 is not known; this release reads versions 6 to 8"), "{said}");
         let body = "trine-identity 3\nnode_id 5\n";
         fs::write(dir.path().join("identity"), format!("{body}crc {:08x}\n", Identity::checksum(body))).unwrap();
         let said = refused();

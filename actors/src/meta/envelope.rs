@@ -17,21 +17,34 @@ pub struct CommandError {
 /// Version byte, then bincode.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut out = vec![ENVELOPE_VERSION];
-    bincode::serde::encode_into_std_write(value, &mut out, bincode::config::standard())
-        .expect("plain data in memory always encodes");
+    append(value, &mut out);
     out
+}
+
+/// Appends a value without a version byte.
+pub(super) fn append<T: Serialize>(value: &T, out: &mut Vec<u8>) {
+    bincode::serde::encode_into_std_write(value, out, bincode::config::standard())
+        .expect("plain data in memory always encodes");
 }
 
 /// Inverse of [`encode`]; refuses another version and trailing bytes.
 pub fn decode<T: for<'a> Deserialize<'a>>(what: &'static str, bytes: &[u8]) -> Result<T, CommandError> {
     let error = |reason: String| CommandError { what, reason };
-    let (version, body) = bytes.split_first().ok_or_else(|| error("empty".into()))?;
+    let (version, mut body) = bytes.split_first().ok_or_else(|| error("empty".into()))?;
     if *version != ENVELOPE_VERSION {
         return Err(error(format!("unknown version {version}")));
     }
+    let value = take(what, &mut body)?;
+    if body.is_empty() { Ok(value) } else { Err(error(format!("{} bytes too many", body.len()))) }
+}
+
+/// Inverse of [`append`]: takes one value from the front of `bytes`.
+pub(super) fn take<T: for<'a> Deserialize<'a>>(what: &'static str, bytes: &mut &[u8]) -> Result<T, CommandError> {
     let config = bincode::config::standard().with_limit::<{ 64 * COMMAND_BYTES_MAX }>();
-    let (value, used) = bincode::serde::decode_from_slice(body, config).map_err(|e| error(e.to_string()))?;
-    if used == body.len() { Ok(value) } else { Err(error(format!("{} bytes too many", body.len() - used))) }
+    let decoded = bincode::serde::decode_from_slice(bytes, config);
+    let (value, used) = decoded.map_err(|error| CommandError { what, reason: error.to_string() })?;
+    *bytes = &bytes[used..];
+    Ok(value)
 }
 
 #[cfg(test)]

@@ -3,33 +3,23 @@
 //! Its group's log is purged behind it, so a node keeps it twice: one damaged file costs nothing.
 //!
 //! ```text
-//! meta.state, version 6                                  docs/formats/manifest.md
+//! meta.state, versions 6 to 8                            docs/formats/manifest.md
 //!   0   4  magic "TRNX"
-//!   4   1  version      6; any other is refused
+//!   4   1  version      6 at level 1, 7 at levels 2 and 3, 8 at level 4; any other is refused
 //!   5   .. state        bincode 2, standard configuration, of Export
-//! -32  32  hash         BLAKE3 of version and state
+//!   ..  .. level        from version 7 on, followed by the sections
+//! -32  32  hash         BLAKE3 of everything from the version on
 //! ```
-use std::collections::BTreeMap;
+mod sections;
+
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::backups::Backups;
-use super::envelope::{decode, encode};
-use super::line_deletes::LineDeletes;
-use super::operations::Balance;
-use super::origins::{Aside, Origin};
-use super::restore::Restored;
-use super::rules::StoredGroups;
-use super::settings::SettingsTable;
-use super::splits::Splits;
+use super::envelope::{append, take};
 use super::state::MetaState;
-use super::stops::Stops;
-use super::tier::Tier;
-use super::tokens::Tokens;
 use crate::host::level::{Level, shut_first_release_out};
 
 /// Name of the file in the metadata's directory.
@@ -37,51 +27,17 @@ pub(crate) const FILE: &str = "meta.state";
 /// The second copy, written after the first and before the log is purged.
 const COPY: &str = "meta.state.copy";
 const MAGIC: &[u8; 4] = b"TRNX";
-/// Version at level 1.
-const VERSION: u8 = 6;
-/// Version from level 2 on: [`Later`] stands behind the export.
-const LEVELLED_VERSION: u8 = 7;
+/// The version without a level and sections.
+const FIRST_VERSION: u8 = 6;
+const NEWEST_VERSION: u8 = 8;
 
-/// Fields of the metadata that level 1 does not have.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Later {
-    level: u32,
-    settings: Option<SettingsTable>,
-    maintenance: BTreeMap<u64, u64>,
-    balance: Balance,
-    rules: StoredGroups,
-    tokens: Tokens,
-    line_deletes: LineDeletes,
-}
-
-/// Fields that stand behind [`Later`], unless all of them are empty.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Last {
-    backups: Backups,
-    restored: Option<Restored>,
-    splits: Splits,
-    origins: BTreeMap<u64, Origin>,
-    aside: BTreeMap<u64, Aside>,
-}
-
-/// Fields of level 3, which stand behind [`Last`] unless all of them are empty.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Third {
-    stops: Stops,
-    is_founding: bool,
-    restore_allows_missing: bool,
-}
-
-/// Decodes the parts of version 7 before the saved views. The last three may be missing.
-fn decode_parts(body: &[u8]) -> io::Result<((Export, Later, Last, Third), Tier)> {
-    let without_tier = || {
-        decode("export", body)
-            .or_else(|_| decode("export", body).map(|(export, later, last)| (export, later, last, Third::default())))
-            .or_else(|_| {
-                decode("export", body).map(|(export, later)| (export, later, Last::default(), Third::default()))
-            })
-    };
-    decode("export", body).or_else(|_| without_tier().map(|parts| (parts, Tier::default()))).map_err(corrupt)
+/// Releases up to 0.3.0 take unknown fields for damage, but refuse an unknown version.
+fn version_at(level: Level) -> u8 {
+    match level {
+        Level::FIRST => FIRST_VERSION,
+        Level::SECOND | Level::THIRD => 7,
+        _ => NEWEST_VERSION,
+    }
 }
 
 /// Content of the file besides magic, version and checksum.
@@ -98,97 +54,44 @@ fn corrupt(reason: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("metadata export: {reason}"))
 }
 
-/// Inverse of [`encode_export`]. Errors: `Unsupported` for another version, `InvalidData` for damage.
+fn of_another_release(reason: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, format!("metadata export: {reason}"))
+}
+
+/// Inverse of [`encode_export`]. Errors: `Unsupported` for a file of another release, `InvalidData` for damage.
 pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
     let body = bytes.strip_prefix(MAGIC).ok_or_else(|| corrupt("no magic"))?;
     let (body, hash) = body.split_at_checked(body.len().saturating_sub(32)).ok_or_else(|| corrupt("too short"))?;
     if blake3::hash(body).as_bytes() != hash {
         return Err(corrupt("checksum mismatch"));
     }
-    match body.first() {
-        Some(&VERSION) => decode("export", &enveloped(body)).map_err(corrupt),
-        Some(&LEVELLED_VERSION) => {
-            let body = enveloped(body);
-            let without_views = |_| decode_parts(&body).map(|parts| (parts, Arc::default()));
-            let upgraded = |_| decode("export", &body).or_else(without_views).map(|parts| (parts, false));
-            let without_savings = |_| decode("export", &body).or_else(upgraded).map(|parts| (parts, Arc::default()));
-            let (((((mut export, later, last, third), tier), views), is_new), savings) =
-                decode("export", &body).or_else(without_savings)?;
-            export.state.savings = savings;
-            export.state.has_new_defaults = is_new;
-            export.state.views = views;
-            export.state.tier = tier;
-            export.state.stops = third.stops;
-            export.state.is_founding = third.is_founding;
-            export.state.restore_allows_missing = third.restore_allows_missing;
-            let Last { backups, restored, splits, origins, aside } = last;
-            export.state = MetaState { backups, restored, splits, origins, aside, ..export.state };
-            export.state.level = Level::new(later.level).ok_or_else(|| {
-                let (level, newest) = (later.level, Level::NEWEST.number());
-                let reason = format!(
-                    "metadata export: feature level {level} is not known; this release knows levels up to {newest}"
-                );
-                io::Error::new(io::ErrorKind::Unsupported, reason)
-            })?;
-            export.state.settings = later.settings;
-            export.state.maintenance = later.maintenance;
-            export.state.balance = later.balance;
-            export.state.rules = Arc::new(later.rules);
-            export.state.tokens = Arc::new(later.tokens);
-            export.state.line_deletes = Arc::new(later.line_deletes);
-            Ok(export)
-        }
-        // Not damage: another release reads it.
-        Some(version) => {
-            let reason = format!(
-                "metadata export: version {version} is not known; this release reads versions {VERSION} and {LEVELLED_VERSION}"
-            );
-            Err(io::Error::new(io::ErrorKind::Unsupported, reason))
-        }
-        None => Err(corrupt("no version")),
+    let (&version, mut rest) = body.split_first().ok_or_else(|| corrupt("no version"))?;
+    if !(FIRST_VERSION..=NEWEST_VERSION).contains(&version) {
+        return Err(of_another_release(format!(
+            "version {version} is not known; this release reads versions {FIRST_VERSION} to {NEWEST_VERSION}"
+        )));
     }
-}
-
-/// The envelope of commands is version 1 whatever this file's version.
-fn enveloped(body: &[u8]) -> Vec<u8> {
-    [&[1], body.get(1..).unwrap_or_default()].concat()
+    // The checksum is right, so bytes that do not decode are no damage.
+    let unknown = |reason: String| of_another_release(format!("a later release has written it ({reason})"));
+    let mut export: Export = take("export", &mut rest).map_err(|error| unknown(error.reason))?;
+    if version > FIRST_VERSION {
+        let level = take("export", &mut rest).map_err(|error| unknown(error.reason))?;
+        export.state.level = Level::new(level).ok_or_else(|| {
+            let newest = Level::NEWEST.number();
+            of_another_release(format!("feature level {level} is not known; this release knows levels up to {newest}"))
+        })?;
+        sections::read(&mut export.state, &mut rest).map_err(|error| unknown(error.reason))?;
+    }
+    if rest.is_empty() { Ok(export) } else { Err(unknown(format!("{} bytes too many", rest.len()))) }
 }
 
 pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
-    let mut body = encode(export);
-    body[0] = VERSION;
-    if export.state.level > Level::FIRST {
-        let MetaState { level, settings, maintenance, balance, rules, tokens, line_deletes, .. } = &export.state;
-        let later = Later {
-            level: level.number(),
-            settings: settings.clone(),
-            maintenance: maintenance.clone(),
-            balance: balance.clone(),
-            rules: StoredGroups::clone(rules),
-            tokens: Tokens::clone(tokens),
-            line_deletes: LineDeletes::clone(line_deletes),
-        };
-        let MetaState { backups, restored, splits, origins, aside, .. } = export.state.clone();
-        let last = Last { backups, restored, splits, origins, aside };
-        let MetaState { is_founding, restore_allows_missing, .. } = export.state;
-        let third = Third { stops: export.state.stops.clone(), is_founding, restore_allows_missing };
-        body = if *level >= Level::THIRD && export.state.savings.changes > 0 {
-            let MetaState { tier, views, has_new_defaults, savings, .. } = &export.state;
-            encode(&(export, later, last, third, tier, views, has_new_defaults, savings))
-        } else if *level >= Level::THIRD && export.state.has_new_defaults {
-            encode(&(export, later, last, third, &export.state.tier, &export.state.views, true))
-        } else if *level >= Level::THIRD && export.state.views.changes > 0 {
-            encode(&(export, later, last, third, &export.state.tier, &export.state.views))
-        } else if *level >= Level::THIRD && export.state.tier != Tier::default() {
-            encode(&(export, later, last, third, &export.state.tier))
-        } else if *level >= Level::THIRD && third != Third::default() {
-            encode(&(export, later, last, third))
-        } else if last != Last::default() {
-            encode(&(export, later, last))
-        } else {
-            encode(&(export, later))
-        };
-        body[0] = LEVELLED_VERSION;
+    let level = export.state.level;
+    let mut body = vec![version_at(level)];
+    append(export, &mut body);
+    if level > Level::FIRST {
+        append(&level.number(), &mut body);
+        sections::write(export.state.clone(), &mut body);
     }
     let hash = blake3::hash(&body);
     [MAGIC.as_slice(), &body, hash.as_bytes()].concat()

@@ -96,8 +96,46 @@ impl MetaState {
     }
 
     fn take_tables(&mut self, backup: Self, from: String, at_ms: u64) {
-        Arc::make_mut(&mut self.savings).restore(&backup.savings);
-        let Self { mut places, deletes, demotions, settings, rules, tokens, line_deletes, views, .. } = backup;
+        // The pattern names every field, so that the compiler asks about a new one.
+        let Self {
+            mut places,
+            deletes,
+            demotions,
+            settings,
+            rules,
+            tokens,
+            line_deletes,
+            views,
+            savings,
+            // The caller has taken these.
+            slots: _,
+            restore_allows_missing: _,
+            tier: _,
+            has_new_defaults: _,
+            // These describe the old cluster and its nodes.
+            cluster: _,
+            nodes: _,
+            shards: _,
+            slots_generation: _,
+            meta: _,
+            next_replica: _,
+            opened: _,
+            retiring: _,
+            gone: _,
+            unknown_replicas: _,
+            elections: _,
+            level: _,
+            maintenance: _,
+            balance: _,
+            backups: _,
+            restored: _,
+            splits: _,
+            origins: _,
+            aside: _,
+            stops: _,
+            is_founding: _,
+        } = backup;
+        Arc::make_mut(&mut self.savings).restore(&savings);
         places.raise(self.places.horizon_ns);
         (self.places, self.deletes, self.demotions) = (places, deletes, demotions);
         (self.rules, self.line_deletes, self.views) = (rules, line_deletes, views);

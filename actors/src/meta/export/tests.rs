@@ -1,17 +1,20 @@
 //! The fixed bytes of each version, and damaged copies.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use trine_query::savings::{Change, DropRule, KeepRule};
 use trine_store::model::Signal;
 
 use super::*;
 use crate::config::retention_periods::RetentionPeriods;
 use crate::error::wire_text::Refusal;
+use crate::meta::{Balance, SavedView, SettingsTable, TierChange, encode};
 use crate::meta::{
     Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete, LineDeleteChange,
     LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState, ReplicaRecord, Reply,
     Setting, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StopPermit, StoredGroup, StreamPlaces,
     TokenRecord, TokenValue, Why, Work,
 };
-use crate::meta::{SavedView, TierChange};
 
 fn sample() -> Export {
     let record = |replica| ShardRecord {
@@ -131,6 +134,46 @@ fn version_7_is_fixed() {
         format!("54524e5807{state}0201{SETTINGS}010709{BALANCE}{RULES}{TOKENS}{LINE_DELETES}")
     );
     assert_eq!(decode_export(&bytes).unwrap(), export);
+}
+
+/// Version 7 ends after any of its seven sections. Version 8 begins with the same ones.
+#[test]
+fn each_layout_keeps_its_bytes() {
+    // A change, the section with it, and the section without it.
+    type Layout = (fn(&mut MetaState), &'static str, &'static str);
+    let layouts: [Layout; 7] = [
+        (|state| state.balance.made = 1, "0000000001000000000000000000", "0000000000000000000000000000"),
+        (|state| state.backups.has_failed = true, "000000010000000000", "000000000000000000"),
+        (|state| state.is_founding = true, "00000100", "00000000"),
+        (|state| state.tier.folder = Some("f".into()), "01016600000000000000", "0000000000000000"),
+        (|state| Arc::make_mut(&mut state.views).changes = 1, "0001", "0000"),
+        (|state| state.has_new_defaults = true, "01", "00"),
+        (|state| Arc::make_mut(&mut state.savings).changes = 1, "000100", "000000"),
+    ];
+    for (level, version) in [(Level::THIRD, 7), (Level::FOURTH, 8)] {
+        let mut before = format!("54524e580{version}{}0000000{}", &SAMPLE["54524e5806".len()..], level.number());
+        for (change, changed, empty) in layouts {
+            let mut export = sample();
+            export.state.level = level;
+            change(&mut export.state);
+            let bytes = encode_export(&export);
+            assert_eq!(hex(&bytes[..bytes.len() - 32]), format!("{before}{changed}"));
+            assert_eq!(decode_export(&bytes).unwrap(), export);
+            before.push_str(empty);
+        }
+    }
+}
+
+#[test]
+fn unknown_fields_with_a_valid_checksum_are_no_damage() {
+    for level in [Level::FIRST, Level::THIRD, Level::NEWEST] {
+        let mut export = sample();
+        export.state.level = level;
+        let bytes = encode_export(&export);
+        let body = [&bytes[MAGIC.len()..bytes.len() - 32], &[0xff; 24]].concat();
+        let later = [MAGIC.as_slice(), &body, blake3::hash(&body).as_bytes()].concat();
+        assert_eq!(decode_export(&later).unwrap_err().kind(), io::ErrorKind::Unsupported);
+    }
 }
 
 #[test]
@@ -324,13 +367,13 @@ const SAMPLE: &str = concat!(
 #[test]
 fn another_version_is_named_and_is_no_damage() {
     let bytes = encode_export(&sample());
-    for version in [5, 8] {
+    for version in [5, 9] {
         let mut body = bytes[MAGIC.len()..bytes.len() - 32].to_vec();
         body[0] = version;
         let other = [MAGIC.as_slice(), &body, blake3::hash(&body).as_bytes()].concat();
         let refused = decode_export(&other).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::Unsupported);
-        let said = format!("metadata export: version {version} is not known; this release reads versions 6 and 7");
+        let said = format!("metadata export: version {version} is not known; this release reads versions 6 to 8");
         assert_eq!(refused.to_string(), said);
     }
 }
