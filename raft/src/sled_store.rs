@@ -1,7 +1,7 @@
 //! The metadata group's log, in a sled database of its own.
 //!
-//! sled's `flush()` never calls fsync on Linux, so each write is followed by `flush()` and then `sync_data()` on
-//! `<dir>/db`; background flushing is off. All writes run on one thread, in order; what waits there shares a flush.
+//! sled's `flush()` never calls fsync on Linux, so [`files`] syncs after each write. Background flushing is off.
+//! All writes run on one thread, in order; what waits there shares a flush.
 //! Any error or panic at open means that this node must be replaced under a new id.
 //!
 //! ```text
@@ -14,6 +14,7 @@
 
 mod access;
 mod check;
+mod files;
 mod offline;
 mod witness;
 
@@ -38,6 +39,7 @@ use crate::log_store::{awaited, check_indexes};
 use crate::progress::Progress;
 use crate::record::{decode_entry, decode_position, decode_vote, encode_entry, encode_position, encode_vote, invalid};
 use crate::type_config::{Entry, LogId, TypeConfig, Vote};
+use files::{Files, sync_directory};
 use witness::Witness;
 
 pub use check::check_store;
@@ -110,12 +112,12 @@ impl SledLog {
         let (opened, receiver) = oneshot::channel();
         let (writes, queue) = mpsc::channel();
         let writer = move || match open_database(&dir, &identity) {
-            Ok((db, file, owner, mut witness)) => {
+            Ok((db, mut files, owner, mut witness)) => {
                 if opened.send(Ok(db.clone())).is_ok() {
-                    write_all(&db, &file, &mut witness, &queue);
+                    write_all(&db, &mut files, &mut witness, &queue);
                 }
                 // In this order: whoever owns the directory next finds it closed.
-                drop((db, file));
+                drop((db, files));
                 drop(owner);
             }
             Err(error) => drop(opened.send(Err(error))),
@@ -199,8 +201,8 @@ fn own(dir: &Path) -> Result<File, Error> {
     }
 }
 
-/// An open store: the database, its log, the lock on its directory, and the witness of its syncs.
-type Opened = (sled::Db, File, File, Witness);
+/// An open store: the database, its files, the lock on its directory, and the witness of its syncs.
+type Opened = (sled::Db, Files, File, Witness);
 
 /// Opens sled and checks whose store it is. A store counts as broken only if all its files can be opened.
 fn open_database(dir: &Path, identity: &Identity) -> Result<Opened, Error> {
@@ -210,17 +212,24 @@ fn open_database(dir: &Path, identity: &Identity) -> Result<Opened, Error> {
     }
 }
 
-/// Turns a panic of sled into an error.
+/// Opens the database without any check of its content. Turns a panic of sled into an error.
+fn open_unchecked(dir: &Path) -> io::Result<sled::Db> {
+    remove_half_written_snapshots(dir)?;
+    if dir.join("db").exists() {
+        // sled is about to write a snapshot that points into these files.
+        Files::open(dir)?;
+    }
+    let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES).flush_every_ms(None);
+    Ok(catch_unwind(AssertUnwindSafe(|| config.open())).map_err(|_| io::Error::other("sled panicked"))??)
+}
+
 fn open_sled(dir: &Path, identity: &Identity) -> Result<Opened, Error> {
     let broken = |error: &dyn std::fmt::Display| Error::Broken(format!("{}: {error}", dir.display()));
     let owner = own(dir)?;
     let created = !dir.join("db").exists();
-    remove_half_written_snapshots(dir).map_err(|error| broken(&error))?;
-    let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES).flush_every_ms(None);
-    let db = catch_unwind(AssertUnwindSafe(|| config.open()))
-        .map_err(|_| broken(&"sled panicked"))?
-        .map_err(|error| broken(&error))?;
-    let file = File::open(dir.join("db")).map_err(|error| broken(&error))?;
+    let db = open_unchecked(dir).map_err(|error| broken(&error))?;
+    // Before the witness, because it promises all that was found.
+    let mut files = Files::open(dir).map_err(|error| broken(&error))?;
     let number = db.get(witness::KEY).map_err(|error| broken(&error))?;
     let witness = Witness::open(dir, number.as_deref(), created).map_err(|reason| broken(&reason))?;
     let expected = identity.encode();
@@ -236,12 +245,10 @@ fn open_sled(dir: &Path, identity: &Identity) -> Result<Opened, Error> {
         None if !created && !db.is_empty() => return Err(broken(&"it has no identity")),
         None => {
             db.insert(IDENTITY_KEY, expected).map_err(|error| broken(&error))?;
-            sync(&db, &file).and_then(|()| sync_directory(dir)).map_err(|error| broken(&error))?;
+            files.sync(&db).and_then(|()| sync_directory(dir)).map_err(|error| broken(&error))?;
         }
     }
-    // What was found may never have been synced, as after a kill, and from now on it counts as promised.
-    file.sync_data().map_err(|error| broken(&error))?;
-    Ok((db, file, owner, witness))
+    Ok((db, files, owner, witness))
 }
 
 /// A crash while sled writes a snapshot leaves a file that makes its next start panic.
@@ -257,30 +264,16 @@ fn remove_half_written_snapshots(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the names of new files durable, and the directory's own.
-fn sync_directory(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()?;
-    match dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        Some(parent) => File::open(parent)?.sync_all(),
-        None => Ok(()),
-    }
-}
-
-fn sync(db: &sled::Db, file: &File) -> io::Result<()> {
-    db.flush()?;
-    file.sync_data()
-}
-
 /// The writer: applies what is queued, in order, then flushes once for all of it.
 ///
 /// After the first error nothing is written any more: what failed is unknown, and what follows must not overtake it.
-fn write_all(db: &sled::Db, file: &File, witness: &mut Witness, queue: &mpsc::Receiver<Write>) {
+fn write_all(db: &sled::Db, files: &mut Files, witness: &mut Witness, queue: &mpsc::Receiver<Write>) {
     let mut failed: Option<String> = None;
     while let Ok(first) = queue.recv() {
         let more = std::iter::from_fn(|| queue.try_recv().ok());
         let mut waiting = Vec::new();
         for write in std::iter::once(first).chain(more).take(SHARED_FLUSH_MAX) {
-            let applied = guarded(&mut failed, || Ok(db.apply_batch(write.batch)?));
+            let applied = guarded(&mut failed, || files.apply(db, write.batch));
             if let Some(sender) = write.applied {
                 // Nobody waits any more: the group is being stopped.
                 drop(sender.send(applied));
@@ -292,7 +285,7 @@ fn write_all(db: &sled::Db, file: &File, witness: &mut Witness, queue: &mpsc::Re
         }
         let mut synced = guarded(&mut failed, || {
             db.insert(witness::KEY, &witness.next())?;
-            sync(db, file)?;
+            files.sync(db)?;
             witness.synced()
         });
         for done in waiting {

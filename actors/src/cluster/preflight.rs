@@ -215,7 +215,7 @@ mod tests {
             ("identity_damaged", |d| fs::write(d.join("identity"), "x").unwrap(), ANY_CLUSTER),
             ("identity_damaged", |d| fs::write(d.join("identity"), b"trine\xff\n").unwrap(), ANY_CLUSTER),
             ("export_damaged", |d| fs::write(d.join("meta/meta.state"), "x").unwrap(), "c"),
-            ("store_damaged", |d| fs::create_dir_all(d.join("meta/log/blobs")).unwrap(), "c"),
+            ("store_damaged", |d| fs::create_dir_all(d.join("meta/log/witness")).unwrap(), "c"),
             (
                 "store_missing",
                 |d| {
@@ -250,7 +250,7 @@ mod tests {
     fn nothing_is_judged_where_nothing_can_be_written() {
         let dir = tempfile::tempdir().unwrap();
         member(dir.path());
-        fs::create_dir_all(dir.path().join("meta/log/blobs")).unwrap();
+        fs::create_dir_all(dir.path().join("meta/log/witness")).unwrap();
         std::os::unix::fs::symlink("/dev/full", dir.path().join(PROBE)).unwrap();
         let healing = Healing::open(dir.path()).unwrap();
         let with = config(dir.path(), &["127.0.0.1:1", "127.0.0.2:1"]);

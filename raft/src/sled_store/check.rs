@@ -17,8 +17,9 @@ use crate::record::{decode_entry, decode_position, decode_vote};
 pub fn check_store(dir: &Path, cluster: &str, replica: ReplicaId) -> Result<bool, Error> {
     let is_there = dir.join("db").try_exists();
     if !is_there.map_err(|source| Error::Unreadable { path: dir.to_owned(), source })? {
-        // sled names its log last: anything else without it was a store once.
-        let remains = fs::read_dir(dir).into_iter().flatten().flatten().any(|e| e.file_name() != "owner");
+        // sled creates its log after these, so anything else without it was a store once.
+        let is_later = |entry: fs::DirEntry| !["owner", "conf", "blobs"].iter().any(|name| entry.file_name() == *name);
+        let remains = fs::read_dir(dir).into_iter().flatten().flatten().any(is_later);
         return if remains { Err(Error::Broken(format!("{}: its log is missing", dir.display()))) } else { Ok(false) };
     }
     let identity = Identity { cluster: cluster.to_owned(), group: GroupId(0), replica };

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use openraft::vote::RaftLeaderId;
 
 use super::witness;
-use super::{Identity, entry_key, mark_key, open_database, sync, sync_directory};
+use super::{Identity, entry_key, mark_key, open_database, sync_directory};
 use crate::device::Mark;
 use crate::error::Error;
 use crate::ids::{GroupId, NodeId, Position, ReplicaId};
@@ -58,14 +58,14 @@ pub fn create_store(dir: &Path, cluster: &str, replica: ReplicaId, at: Position)
         return Err(broken(&"it exists"));
     }
     let identity = Identity { cluster: cluster.to_owned(), group: GroupId(0), replica };
-    let (db, file, _owner, mut witness) = open_database(dir, &identity)?;
+    let (db, mut files, _owner, mut witness) = open_database(dir, &identity)?;
     let vote = Vote { leader_id: LeaderId::new(at.term, replica.0), committed: false };
     let mut batch = sled::Batch::default();
     batch.insert(&mark_key(Mark::Vote), encode_vote(&vote).as_ref());
     batch.insert(&mark_key(Mark::Purged), encode_position(Some(&to_log_id(&at))).as_ref());
     batch.insert(witness::KEY, &witness.next());
     db.apply_batch(batch).map_err(|e| broken(&e))?;
-    sync(&db, &file).and_then(|()| witness.synced()).and_then(|()| sync_directory(dir)).map_err(|e| broken(&e))
+    files.sync(&db).and_then(|()| witness.synced()).and_then(|()| sync_directory(dir)).map_err(|e| broken(&e))
 }
 
 /// The membership of a group with one voter, as machines keep it.

@@ -40,6 +40,8 @@ impl Witness {
             Some(bytes) => Some(u64::from_be_bytes(bytes.try_into().map_err(|_| "its number is none".to_owned())?)),
         };
         let noted = match fs::read(&path) {
+            // A power cut during the store's creation.
+            Ok(bytes) if bytes.is_empty() && in_store.is_none() => None,
             Ok(bytes) => Some(decode(&bytes).ok_or_else(|| format!("{} is damaged", path.display()))?),
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
             Err(e) => return Err(text(e)),
