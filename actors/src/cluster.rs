@@ -33,6 +33,7 @@ mod services;
 mod settings;
 mod snapshots;
 mod stateful_set;
+mod strangers;
 mod tables;
 mod tier;
 mod upgrade;
@@ -117,7 +118,8 @@ impl Cluster {
     /// Takes the data directory and returns; the log is opened, and a cluster joined or created, in the background.
     /// Call [`Self::ready`] to see how far that is, and [`Self::failed`] to hear that it cannot be done.
     pub async fn start(config: ClusterConfig) -> Result<Self, Error> {
-        boot::start(boot::prepare(config)?)
+        let (context, damage) = boot::prepare(config)?;
+        boot::start(context, damage)
     }
 
     /// Works like [`Self::start`] in virtual time. The caller's runtime runs the whole node.
@@ -126,10 +128,10 @@ impl Cluster {
         config: ClusterConfig,
         host: Arc<dyn crate::host::virtual_host::VirtualHost>,
     ) -> Result<Self, Error> {
-        let mut context = boot::prepare(config)?;
+        let (mut context, damage) = boot::prepare(config)?;
         context.book.link().pipes.get_or_init(|| host.clone());
         context.virtual_host = Some(host);
-        boot::start(context)
+        boot::start(context, damage)
     }
 
     /// Returns when the boot has failed, for good: end the process. Else it waits for ever. For one caller.

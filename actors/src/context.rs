@@ -133,6 +133,9 @@ pub(crate) struct NodeContext {
     /// Turns true when the node closes its replicas. Every wait for another node ends then.
     pub(crate) stopping: watch::Sender<bool>,
     pub(crate) started_unix_ms: u64,
+    pub(crate) started: tokio::time::Instant,
+    /// Set while the metadata is damaged: the reason why the node still waits.
+    pub(crate) damage: ArcSwapOption<String>,
     /// Whether this node has been ready since its start.
     served: AtomicBool,
     empty_meta: Arc<MetaState>,
@@ -186,6 +189,8 @@ impl NodeContext {
             leaving_unix_ms: OnceLock::new(),
             stopping: watch::Sender::new(false),
             started_unix_ms: unix_ms(),
+            started: tokio::time::Instant::now(),
+            damage: ArcSwapOption::default(),
             served: AtomicBool::new(false),
             empty_meta: Arc::default(),
             #[cfg(debug_assertions)]

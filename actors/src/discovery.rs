@@ -24,6 +24,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Interval between two looks while this node has no cluster, and afterwards.
 const LOOK_OFTEN: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Interval between two greetings while a member is missing.
+const GREET_EVERY: Duration = Duration::from_millis(250);
 /// Longest interval between two requests to Kubernetes while a peer is missing.
 const ASK_EVERY_MAX: Duration = Duration::from_secs(60);
 /// Shortest interval between two warnings about DNS.
@@ -121,16 +123,29 @@ async fn follow(context: &NodeContext, sender: watch::Sender<Option<Arc<Vec<Seed
             warned = Some((names.clone(), Instant::now()));
         }
         context.unresolved.store(Arc::new(names));
-        let is_member = context.meta.get().is_some();
-        tokio::time::sleep(if is_member { LOOK_EVERY } else { LOOK_OFTEN }).await;
+        if context.meta.get().is_none() {
+            tokio::time::sleep(LOOK_OFTEN).await;
+        } else if lacks_peer {
+            // A founder that has lost its disk listens for a second before it founds another cluster.
+            for _ in 0..LOOK_EVERY.as_millis() / GREET_EVERY.as_millis() {
+                tokio::time::sleep(GREET_EVERY).await;
+                entries.iter().for_each(|entry| greet(context, entry));
+            }
+        } else {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
     }
 }
 
 /// Greets at once, because another entry may wait for a DNS server that is down.
 async fn look_up_and_greet(context: &NodeContext, entry: &mut Entry) {
     entry.look_up(context.config.gossip_listen.port()).await;
+    greet(context, entry);
+}
+
+fn greet(context: &NodeContext, entry: &Entry) {
     let Some(gossip) = context.gossip.get() else { return };
-    let known: BTreeSet<SocketAddr> = context.live().into_values().filter_map(|peer| peer.gossip).collect();
+    let known: BTreeSet<SocketAddr> = gossip.live().borrow().values().filter_map(|peer| peer.gossip).collect();
     entry.found.addresses.difference(&known).for_each(|address| gossip.greet(*address));
 }
 

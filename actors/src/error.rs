@@ -16,7 +16,7 @@ use self::wire_text::{Reason, Refusal};
 pub enum Error {
     #[error("{what} {path}")]
     Io { what: &'static str, path: String, source: std::io::Error },
-    #[error("identity file {path} is damaged: {reason}; remove the data directory to join as a new node")]
+    #[error("identity file {path} is damaged: {reason}")]
     Identity { path: String, reason: IdentityError },
     #[error("identity file {path} is of another release")]
     IdentityVersion { path: String, source: IdentityError },
@@ -53,11 +53,20 @@ pub enum Error {
     Gone(#[source] Refusal),
     #[error("cannot join a cluster: no member is reachable")]
     NoMember,
+    #[error(
+        "no other node leads the metadata; start the other nodes. If most of them are damaged or lost, stop all nodes and run \
+         `trine admin recover-metadata --data-dir DIR` on one (docs/operations/recovery.md)"
+    )]
+    NoLivingCluster,
+    #[error("no other node leads a whole copy of shard {shard}; start the nodes that have it")]
+    NoBetterCopy { shard: u32 },
+    #[error("the cluster still sees node {name}, whose data this is")]
+    FormerSelfRuns { name: String },
     #[error("the node is stopping and belongs to no cluster yet")]
     Stopping,
     #[error(
-        "{what} in {path} is damaged ({reason}) and --join names no other node that could have a copy; restore the data \
-         directory from a backup, or see docs/operations/recovery.md for `trine admin recover-metadata`"
+        "{what} in {path} is damaged ({reason}), and no other node could have a copy. The shards are untouched: run `trine admin \
+         recover-metadata --data-dir {path}` (docs/operations/recovery.md)"
     )]
     OnlyCopy { what: &'static str, path: String, reason: String },
     /// Nothing can be written to the data directory, so nothing in it is judged.
@@ -79,7 +88,7 @@ pub enum Error {
 pub enum RecoverError {
     #[error(transparent)]
     Export(std::io::Error),
-    #[error("the node's own copy cannot be read; give an exported file with --from instead")]
+    #[error("the node's own copy cannot be read")]
     Log(#[source] trine_raft::Error),
     /// The node would go on with the metadata that this command replaces.
     #[error("a node uses {path}; stop it first, and every other node that is left of this cluster")]
@@ -92,6 +101,10 @@ pub enum RecoverError {
     NotConfirmed { cluster: String, confirmed: String },
     #[error("{path} belongs to no cluster")]
     NoCluster { path: String },
+    #[error("{path} has no sound copy of the metadata; try another node, or give an exported file with --from")]
+    NoCopy { path: String },
+    #[error("the copy is older than shard {shard}; give a newer export with --from, or try a node that has this shard")]
+    UnknownShard { shard: u32 },
     #[error("replica ids are used up")]
     NoIds,
     #[error("the new store of the metadata could not be made")]
@@ -107,7 +120,7 @@ pub enum IdentityError {
     TooShort,
     #[error("checksum mismatch")]
     Checksum,
-    #[error("version {found:?} is not known; this release reads \"trine-identity 2\"")]
+    #[error("version {found:?} is not known; this release reads versions 2 and 3")]
     Version { found: String },
     #[error("no {field}")]
     Missing { field: &'static str },

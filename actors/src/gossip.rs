@@ -29,6 +29,8 @@ pub struct Peer {
     pub node: NodeRecord,
     /// Empty while the peer belongs to no cluster.
     pub cluster: String,
+    /// The cluster that the peer waited for at its start, because it had lost its part of it. Mostly empty.
+    pub rejoin: String,
     pub ready: bool,
     /// It takes no writes for want of room.
     pub disk_full: bool,
@@ -85,6 +87,8 @@ pub struct Gossip {
     labels: watch::Sender<String>,
     /// Addresses to talk to soon.
     greeted: watch::Sender<Vec<SocketAddr>>,
+    id: watch::Sender<u64>,
+    has_company: watch::Receiver<bool>,
     senders: Senders,
     task: tokio::task::JoinHandle<()>,
 }
@@ -112,9 +116,12 @@ impl Gossip {
         let handle = spawn(&own, &transport).await?;
         let greeted = watch::Sender::new(Vec::new());
         let (labels, labels_rx) = watch::channel(own.peer.labels.clone());
-        let announced = Announced { own: own_rx, space: space_rx, labels: labels_rx, greeted: greeted.clone() };
+        let (id, id_rx) = watch::channel(own.peer.node.id);
+        let (company, has_company) = watch::channel(false);
+        let announced =
+            Announced { id: id_rx, company, own: own_rx, space: space_rx, labels: labels_rx, greeted: greeted.clone() };
         let task = tokio::spawn(supervise(own, transport, handle, live_tx, announced));
-        Ok(Self { live, own: own_tx, space, labels, greeted, senders, task })
+        Ok(Self { live, own: own_tx, space, labels, greeted, id, has_company, senders, task })
     }
 
     /// Live peers and their changes.
@@ -125,6 +132,18 @@ impl Gossip {
     /// Addresses that gossip with the cluster's key has come from for some seconds.
     pub fn senders(&self) -> BTreeSet<SocketAddr> {
         self.senders.steady(Instant::now())
+    }
+
+    /// Whether another node has talked to this one. It takes a few more rounds to become a live peer.
+    pub fn has_company(&self) -> bool {
+        *self.has_company.borrow()
+    }
+
+    /// Goes on as another node, and returns once this node sees itself under that id.
+    pub async fn change_id(&self, id: u64) {
+        self.id.send_replace(id);
+        // An error means that gossip has stopped.
+        drop(self.live().wait_for(|peers| peers.contains_key(&id)).await);
     }
 
     /// Says which cluster this node belongs to and whether it is ready.
@@ -192,6 +211,7 @@ async fn spawn(own: &Own, transport: &KeyedTransport) -> Result<ChitchatHandle, 
         ("http", &node.http),
         ("zone", &node.zone),
         ("version", &node.version),
+        ("rejoin", &own.peer.rejoin),
         ("cluster", &own.peer.cluster),
     ];
     let values = values.into_iter().map(|(k, v)| (k.to_owned(), v.clone())).collect();
@@ -205,6 +225,9 @@ async fn spawn(own: &Own, transport: &KeyedTransport) -> Result<ChitchatHandle, 
 
 /// State that the node lets its gossip member announce.
 struct Announced {
+    id: watch::Receiver<u64>,
+    /// Goes the other way: see [`Gossip::has_company`].
+    company: watch::Sender<bool>,
     own: watch::Receiver<(String, bool)>,
     space: watch::Receiver<Space>,
     labels: watch::Receiver<String>,
@@ -226,8 +249,13 @@ async fn supervise(
         if announced.own.has_changed().is_err() {
             return handle.abort();
         }
-        warn!("gossip ended unexpectedly, starting it again");
+        let id = *announced.id.borrow_and_update();
+        if std::mem::replace(&mut own.peer.node.id, id) == id {
+            warn!("gossip ended unexpectedly, starting it again");
+        }
         handle.abort();
+        // The aborted tasks still have the socket.
+        tokio::time::sleep(INTERVAL).await;
         let (cluster, ready) = announced.own.borrow().clone();
         (own.peer.cluster, own.peer.ready) = (cluster, ready);
         own.generation += 1;
@@ -249,7 +277,7 @@ async fn supervise(
 
 /// Returns when the member has ended.
 async fn run(handle: &ChitchatHandle, live: &watch::Sender<Peers>, announced: &mut Announced) {
-    let Announced { own: announced, space, labels, greeted } = announced;
+    let Announced { id, company, own: announced, space, labels, greeted } = announced;
     let mut greetings = greeted.subscribe();
     let mut watcher = handle.with_chitchat(|c| c.live_nodes_watcher()).await;
     let termination = handle.termination_watcher();
@@ -270,6 +298,7 @@ async fn run(handle: &ChitchatHandle, live: &watch::Sender<Peers>, announced: &m
                     state.set("labels", &own_labels);
                 }
                 let states = c.node_states();
+                company.send_replace(states.len() > 1);
                 c.live_nodes()
                     .chain(std::iter::once(c.self_chitchat_id()))
                     .filter_map(|id| peer_of(id, states.get(id)?))
@@ -289,6 +318,7 @@ async fn run(handle: &ChitchatHandle, live: &watch::Sender<Peers>, announced: &m
         greetings.mark_unchanged();
         tokio::select! {
             _ = &mut termination => return,
+            _ = id.changed() => return,
             changed = watcher.changed() => if changed.is_err() { return },
             changed = announced.changed() => if changed.is_err() { return },
             changed = space.changed() => if changed.is_err() { return },
@@ -316,7 +346,10 @@ fn peer_of(id: &ChitchatId, state: &chitchat::NodeState) -> Option<(u64, Peer)> 
     let (ready, disk_full) = (get("ready") == "true", get("disk_full") == "true");
     let room_from_ms = room_of(state.get("room_from_ms").unwrap_or_default());
     let (cluster, labels) = (get("cluster"), get("labels"));
-    told.then_some((node_id, Peer { node, cluster, ready, disk_full, room_from_ms, gossip, labels }))
+    told.then_some((
+        node_id,
+        Peer { node, cluster, rejoin: get("rejoin"), ready, disk_full, room_from_ms, gossip, labels },
+    ))
 }
 
 /// Three numbers of ms; what is no number, or was not said, is room for all.
@@ -335,8 +368,16 @@ mod tests {
         let node =
             NodeRecord { id: 2, name: text(), rpc: "n2:7070".into(), http: text(), zone: text(), version: text() };
         let gossip = Some("10.0.0.2:7071".parse().unwrap());
-        let peer =
-            Peer { node, cluster: text(), ready: true, disk_full: false, room_from_ms: [0; 3], gossip, labels: text() };
+        let peer = Peer {
+            node,
+            cluster: text(),
+            ready: true,
+            disk_full: false,
+            room_from_ms: [0; 3],
+            rejoin: String::new(),
+            gossip,
+            labels: text(),
+        };
         let own = Some("10.0.0.1:7071".parse().unwrap());
         assert_eq!(peer.address(own), Address::new("n2:7070", Some("10.0.0.2:7070".parse().unwrap())));
         assert_eq!(peer.address(gossip), Address::new("n2:7070", None), "that is this node itself");

@@ -35,7 +35,9 @@ pub use demotion::{DemotionRecord, DemotionTable};
 pub use election::{Claim, Elected, Elections};
 pub use envelope::{CommandError, decode, encode};
 pub use error::Error;
-pub(crate) use export::{Export, decode_export, encode_export, mend_export, read_export, write_export};
+pub(crate) use export::{
+    Export, SPARE_FILE, decode_export, encode_export, mend_export, read_export, read_spare, write_export, write_spare,
+};
 pub use line_deletes::{LineDelete, LineDeleteChange, LineDeleteState, LineDeletes};
 pub use machine::MetaMachine;
 pub use operations::{

@@ -7,6 +7,7 @@ mod heir;
 mod open;
 pub mod recover;
 mod relapse;
+pub(crate) mod remains;
 pub(crate) mod salvage;
 mod seed;
 pub(crate) mod split;

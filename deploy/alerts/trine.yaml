@@ -23,6 +23,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs but has not been ready for 15 minutes."
 
+      - alert: TrineTwoClusters
+        expr: trine_cluster_foreign_nodes > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} sees nodes of another cluster. Each cluster shows only its own data."
+
       - alert: TrineShardWithoutLeader
         # Compared with the usual number, because a leader that moves may be counted twice or not at all for a moment.
         expr: sum by (job) (trine_raft_leaders) < quantile_over_time(0.5, (sum by (job) (trine_raft_leaders))[1h:1m])

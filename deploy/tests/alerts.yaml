@@ -21,6 +21,18 @@ tests:
           - exp_labels: {severity: critical, job: trine}
             exp_annotations: {summary: "The bucket lacks 2 of the objects that replicas need."}
 
+  - name: a second cluster fires
+    interval: 5m
+    input_series:
+      - {series: 'trine_cluster_foreign_nodes{instance="n1"}', values: 0 2 2}
+    alert_rule_test:
+      - {alertname: TrineTwoClusters, eval_time: 5m, exp_alerts: []}
+      - alertname: TrineTwoClusters
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations: {summary: "n1 sees nodes of another cluster. Each cluster shows only its own data."}
+
   - name: an outage is critical only if the disk fills
     interval: 5m
     input_series:

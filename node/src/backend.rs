@@ -195,6 +195,7 @@ impl Health for ClusterBackend {
             is_stopping: *self.cluster.leaving().borrow(),
             is_disk_full: self.cluster.disk().is_full(),
             leaderless: shards(|r| r.leader_replica == 0),
+            second_cluster: self.cluster.second_cluster(),
             metadata_missing: self.cluster.metadata_missing(),
             damaged: shards(|r| r.blocks_lost > 0),
             expiring: self.expiring(),

@@ -77,7 +77,7 @@ pub use link::{Credentials, CredentialsError, Link, OwnCertificate, Wire};
 pub use log_reader::READ_BYTES_MAX;
 pub use machine::{Committed, Machine, Payload, Recovered, SnapshotManifest};
 pub use multi::{Multi, Storage};
-pub use outside::{first_voters, read_log};
+pub use outside::{first_voters, newest_members, read_log};
 pub use peers::{Address, PeerBook};
 pub use server::{MESSAGE_BYTES_MAX, RaftServer};
 pub use sled_store::{StoredLog, check_store, create_store, read_stored_log, sole_voter};

@@ -10,8 +10,8 @@ use crate::device::LogDevice;
 use crate::error::Error;
 use crate::ids::{NodeId, ReplicaId};
 use crate::log_reader::READ_BYTES_MAX;
-use crate::machine::Committed;
-use crate::record::{decode_entry, encode_membership, invalid};
+use crate::machine::{Committed, Payload};
+use crate::record::{decode_entry, decode_membership, encode_membership, invalid};
 use crate::state_machine::committed;
 use crate::type_config::{Member, Membership};
 
@@ -32,4 +32,25 @@ pub fn first_voters(voters: impl Iterator<Item = (ReplicaId, NodeId)>) -> Result
     let members: BTreeMap<u64, Member> = voters.map(|(replica, node)| (replica.0, Member { node: node.0 })).collect();
     let membership = Membership::new(vec![members.keys().copied().collect()], members);
     membership.map(|membership| encode_membership(&membership)).map_err(|error| Error::Membership(error.to_string()))
+}
+
+/// Voters and learners of a replica's newest membership. `sealed` is the machine's membership with its log index.
+pub fn newest_members(
+    device: &dyn LogDevice,
+    replica: ReplicaId,
+    sealed: Option<(u64, Bytes)>,
+) -> io::Result<BTreeMap<ReplicaId, NodeId>> {
+    let (mut next, mut newest) = sealed.unwrap_or_default();
+    loop {
+        let entries = read_log(device, replica, next..u64::MAX)?;
+        let Some(last) = entries.last() else { break };
+        next = last.position.index + 1;
+        for entry in entries {
+            if let Payload::Membership(bytes) = entry.payload {
+                newest = bytes;
+            }
+        }
+    }
+    let membership = decode_membership(newest).map_err(invalid)?;
+    Ok(membership.nodes().map(|(replica, member)| (ReplicaId(*replica), NodeId(member.node))).collect())
 }

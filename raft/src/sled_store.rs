@@ -72,16 +72,20 @@ impl Identity {
         bytes
     }
 
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (group, rest) = bytes.strip_prefix(&[IDENTITY_VERSION])?.split_first_chunk()?;
+        let (replica, cluster) = rest.split_first_chunk()?;
+        let (group, replica) = (GroupId(u64::from_be_bytes(*group)), ReplicaId(u64::from_be_bytes(*replica)));
+        Some(Self { cluster: String::from_utf8_lossy(cluster).into_owned(), group, replica })
+    }
+
     /// `bytes` for people, whatever they are.
     fn describe(bytes: &[u8]) -> String {
-        match bytes.split_first_chunk::<17>() {
-            Some(([IDENTITY_VERSION, ids @ ..], cluster)) => {
-                let (group, replica) = ids.split_at(8);
-                let number = |bytes: &[u8]| bytes.iter().fold(0_u64, |n, byte| n << 8 | u64::from(*byte));
-                let cluster = String::from_utf8_lossy(cluster);
-                format!("cluster {cluster:?}, group {}, replica {}", number(group), number(replica))
+        match Self::decode(bytes) {
+            Some(Self { cluster, group, replica }) => {
+                format!("cluster {cluster:?}, group {}, replica {}", group.0, replica.0)
             }
-            _ => "an unknown version".to_owned(),
+            None => "an unknown version".to_owned(),
         }
     }
 }

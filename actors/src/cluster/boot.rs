@@ -1,7 +1,9 @@
 //! Boot in stages: identity; then, beside each other, the log on the one hand, and listener, gossip, joining or
 //! creating a cluster on the other; then the replicas. Only the first is waited for: clients are answered meanwhile.
 mod entering;
+mod joining;
 mod metadata;
+mod repair;
 mod running;
 
 use std::net::SocketAddr;
@@ -14,6 +16,7 @@ use trine_store::wal::{OnFatal, Wal, WalConfig};
 
 use self::entering::enter_cluster;
 use self::running::run_services;
+use super::preflight::Damage;
 use super::services::Services;
 use super::{Cluster, listen, preflight};
 use crate::config::ClusterConfig;
@@ -29,14 +32,14 @@ use crate::meta::NodeRecord;
 const FOUNDER_META_REPLICA: u64 = 1;
 
 /// Takes the data directory, and reads the node's identity.
-pub(super) fn prepare(config: ClusterConfig) -> Result<NodeContext, Error> {
+pub(super) fn prepare(config: ClusterConfig) -> Result<(NodeContext, Option<Damage>), Error> {
     std::fs::create_dir_all(&config.data_dir).map_err(io_error("create directory", &config.data_dir))?;
     let healing = Healing::open(&config.data_dir).map_err(io_error("open the quarantine in", &config.data_dir))?;
-    let identity = preflight::identity(&config, &healing)?;
-    Ok(NodeContext::new(config, identity, healing))
+    let (identity, damage) = preflight::identity(&config, &healing)?;
+    Ok((NodeContext::new(config, identity, healing), damage))
 }
 
-pub(super) fn start(context: NodeContext) -> Result<Cluster, Error> {
+pub(super) fn start(context: NodeContext, damage: Option<Damage>) -> Result<Cluster, Error> {
     let context = Arc::new(context);
     context.prove_identity(context.config.node_certificate.as_ref())?;
     if context.is_open() {
@@ -46,7 +49,7 @@ pub(super) fn start(context: NodeContext) -> Result<Cluster, Error> {
     let (booting, with) = (context.clone(), services.clone());
     let (fail, failed) = oneshot::channel();
     let task = tokio::spawn(async move {
-        match boot(&booting, &with).await {
+        match boot(&booting, &with, damage.as_ref()).await {
             Ok(Booted::Member(log)) => run_services(booting, with, log).await,
             Ok(Booted::Outside) => {}
             // A receiver that is gone belongs to a process that ends anyhow.
@@ -66,13 +69,13 @@ enum Booted {
 }
 
 /// Opens the log and enters the cluster, at the same time.
-async fn boot(context: &Arc<NodeContext>, services: &Arc<Services>) -> Result<Booted, Error> {
+async fn boot(context: &Arc<NodeContext>, services: &Arc<Services>, damage: Option<&Damage>) -> Result<Booted, Error> {
     let entering = async {
         let wanted = context.config.rpc_listen;
         let listen_error = |source| Error::Listen { address: wanted.to_string(), source };
         let (address, listener) = listen::bind(context).await.map_err(listen_error)?;
         start_gossip(context, address).await?;
-        let Some(entered) = context.unless_stopped(enter_cluster(context, services, listener)).await else {
+        let Some(entered) = context.unless_stopped(enter_cluster(context, services, listener, damage)).await else {
             return Ok(false);
         };
         if let Err(error) = &entered {
@@ -80,7 +83,14 @@ async fn boot(context: &Arc<NodeContext>, services: &Arc<Services>) -> Result<Bo
         }
         Ok(entered.is_ok())
     };
-    let (log, entered) = tokio::try_join!(open_log(context), entering)?;
+    let (log, entered) = match damage {
+        None => tokio::try_join!(open_log(context), entering)?,
+        // The repair may move the log away.
+        Some(_) => match entering.await? {
+            true => (open_log(context).await?, true),
+            false => (None, false),
+        },
+    };
     Ok(log.filter(|_| entered).map_or(Booted::Outside, Booted::Member))
 }
 
@@ -164,6 +174,7 @@ async fn start_gossip(context: &Arc<NodeContext>, rpc_listen: SocketAddr) -> Res
         peer: Peer {
             node,
             cluster: identity.cluster.clone(),
+            rejoin: identity.rejoin.clone(),
             ready: false,
             disk_full: false,
             room_from_ms: [i64::MIN; 3],

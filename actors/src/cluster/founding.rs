@@ -104,6 +104,13 @@ pub fn next_move<'a>(sight: &Sight<'a>) -> Move<'a> {
         );
         return if sight.stands_alone() { Move::Found } else { Move::Wait(Some(reason)) };
     }
+    if let Some(Peer { node, rejoin, .. }) = peers.values().find(|peer| !peer.rejoin.is_empty()) {
+        return Move::Wait(Some(format!(
+            "not creating a cluster: {} waits for cluster {rejoin} and may have its last data; run `trine admin \
+             recover-metadata` there, or empty its data directory",
+            node.name
+        )));
+    }
     if expect == 0 || peers.len() < expect || !has_lowest_name(peers, me) {
         return Move::Wait(None);
     }
@@ -148,6 +155,7 @@ mod tests {
                 ready: false,
                 disk_full: false,
                 room_from_ms: [i64::MIN; 3],
+                rejoin: String::new(),
                 labels: String::new(),
                 gossip: Some(at(n)),
             },

@@ -14,7 +14,7 @@ use crate::error::chain;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
 use crate::host::identity::Identity;
-use crate::host::level::Level;
+use crate::host::level::{Level, shut_older_releases_out};
 use crate::meta::{self, Command, META_SHARD, NewOperation, NodeRecord, Reply, Work};
 use crate::placement::planner::{Goals, Situation, cannot_drain};
 use crate::rpc::proto;
@@ -109,7 +109,7 @@ impl NodeContext {
             return Err(Refusal::NoReplica.into());
         };
         let members = self.meta().nodes.values().cloned().map(Into::into).collect();
-        Ok(proto::JoinReply { cluster: self.cluster_id(), meta_replica, members })
+        Ok(proto::JoinReply { cluster: self.cluster_id(), meta_replica, members, level: self.meta().level.number() })
     }
 
     async fn replace_dead(&self, before: NodeRecord, node: NodeRecord) -> Result<(), meta::Error> {
@@ -178,7 +178,8 @@ impl NodeContext {
         let meta_replica = self.identity.lock().unwrap_or_else(PoisonError::into_inner).meta_replica;
         let asks = nodes.iter().filter(|n| n.id != me).map(|node| {
             let level = Level::NEWEST.number();
-            let request = proto::StandingRequest { cluster: cluster.clone(), node: me, meta_replica, level };
+            let request =
+                proto::StandingRequest { cluster: cluster.clone(), node: me, meta_replica, level, name: String::new() };
             async move {
                 let mut client = self.peers.connect(&self.address_of(node)).ok()?;
                 let reply = tokio::time::timeout(ANSWER_PATIENCE, client.standing(request)).await.ok()?;
@@ -187,6 +188,12 @@ impl NodeContext {
                     self.clocks.compare(node.id, date);
                 }
                 let reply = reply.into_inner();
+                // The cluster may have risen without this node, and is about to send it entries of the new level.
+                if reply.level > self.meta().level.number()
+                    && let Err(error) = shut_older_releases_out(&self.config.data_dir, reply.level)
+                {
+                    warn!(%error, "the data directory could not be closed to older releases");
+                }
                 match (reply.gone.is_empty(), reply.member) {
                     (false, _) => Some(Err(Refusal::from_words(&reply.gone))),
                     (true, true) if reply.meta_gone => Some(Ok(Standing::NeedsMetadata)),
@@ -261,7 +268,7 @@ impl NodeContext {
     }
 
     /// Gives up what this node was. Its replicas have been made elsewhere, and the volume of a pod may come back after scaling in
-    /// and out. The next start puts its data into quarantine.
+    /// and out. Its data goes into quarantine once it has joined again.
     fn return_as_new(&self) {
         let new = Identity::draw(&self.config.node_name, &self.cluster_id());
         if let Err(error) = new.save(&self.config.data_dir) {

@@ -1,14 +1,13 @@
 //! Before anything is opened: whether what this node has of its cluster's metadata is whole.
 //!
-//! A node that has lost its copy of the metadata, or part of it, may have forgotten what it voted. So nothing it has is
-//! used again: all of it goes into quarantine, and the node joins its cluster as a new one, which takes the place of
-//! its old self (docs/adr/0007). Where no other node could have a copy the node does not start instead. On a disk that
-//! takes no writes, as when it is full, nothing is judged: opening a whole store fails there, too.
+//! A node with a damaged copy may have forgotten its votes, so it never opens that copy again. It waits for a living cluster
+//! to repair it (`boot::repair`), or does not start if no other node could have a copy. On a disk that takes no writes,
+//! nothing is judged, because opening a whole store fails there, too.
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use tracing::{info, warn};
+use tracing::warn;
 use trine_raft::{ReplicaId, check_store};
 
 use crate::config::ClusterConfig;
@@ -16,89 +15,83 @@ use crate::error::{Error, io_error};
 use crate::host::healing::{Found, Healing, Kind, Reason, State};
 use crate::host::identity::{ANY_CLUSTER, Identity};
 use crate::meta::{mend_export, read_export};
+use crate::reconciler::remains::{OF_A_CLUSTER, Remains};
 
-/// Directories with a node's part of its cluster.
-const OF_A_CLUSTER: [&str; 3] = ["meta", "wal", "shards"];
+/// A data directory that cannot be opened as it is.
+#[derive(Debug)]
+pub(super) struct Damage {
+    /// Id on the list of damage.
+    pub(super) record: u64,
+    /// The cluster that the data belongs to, or [`ANY_CLUSTER`].
+    pub(super) cluster: String,
+    /// The identity that the node had there, if its files tell.
+    pub(super) former: Option<Identity>,
+    /// Shard and id of each replica on the disk.
+    pub(super) replicas: Vec<(u32, u64)>,
+}
 
-/// Damage that concerns a data directory as a whole.
-struct Damage {
+/// The part of a data directory that is damaged.
+struct Fault {
     what: &'static str,
     reason: Reason,
     detail: String,
-    /// The cluster it was of, if known.
-    cluster: String,
 }
 
-/// The identity of a data directory that can be opened.
-pub(super) fn identity(config: &ClusterConfig, healing: &Healing) -> Result<Identity, Error> {
+/// The identity with which the node starts. With damage, that is a new one, which is not on disk yet.
+pub(super) fn identity(config: &ClusterConfig, healing: &Healing) -> Result<(Identity, Option<Damage>), Error> {
     let dir = &config.data_dir;
     try_to_write(dir)?;
+    Remains::find(dir)?.take_back(healing)?;
     let examined = examine(dir, &config.node_name);
     if !matches!(examined, Ok(Ok(_))) {
         // The last room may have gone, to another process or to the examination itself.
         try_to_write(dir)?;
     }
-    let damage = match examined? {
-        Ok(identity) if identity.cluster.is_empty() => {
-            // What a crash has left while it was put into quarantine.
-            return put_away_remains(dir, healing).map(|()| identity);
-        }
+    let Fault { what, reason, detail } = match examined? {
         Ok(identity) => {
             mend_metadata(dir, healing);
-            return Ok(identity);
+            return Ok((identity, None));
         }
-        Err(damage) => damage,
+        Err(fault) => fault,
     };
-    let Damage { what, reason, detail, cluster } = damage;
-    if names_nobody_else(config) {
+    let remains = Remains::find(dir)?;
+    let (export, log) = remains.metadata()?;
+    if names_nobody_else(config) && export.state.nodes.values().all(|node| node.name == config.node_name) {
         return Err(Error::OnlyCopy { what, path: dir.display().to_string(), reason: detail });
     }
-    let rejoin = if cluster.is_empty() { ANY_CLUSTER } else { &cluster };
-    let is_identity_damaged = reason == Reason::IdentityDamaged;
-    let found = Found { kind: Kind::Metadata, shard: None, what: what.to_owned(), reason, detail: detail.clone() };
-    let id = healing.found(found);
-    if is_identity_damaged {
-        healing.quarantine(id, &dir.join("identity")).map_err(io_error("quarantine the identity in", dir))?;
-    }
-    // First of all: from here on this node only joins.
-    let identity = Identity::draw(&config.node_name, rejoin);
-    identity.save(dir)?;
-    put_away(dir, healing, id)?;
-    healing.update(
-        id,
-        State::Healing,
-        format!("{detail}; joins cluster {rejoin} as a new node that replaces its old self"),
-    );
-    Ok(identity)
+    let former = remains.former_identity(&export.state, &log)?.filter(|former| former.node_name == config.node_name);
+    let known = former.iter().map(|former| &former.cluster).chain([&export.state.cluster, &log.cluster]);
+    let cluster = known.map(String::as_str).find(|cluster| !cluster.is_empty()).unwrap_or(ANY_CLUSTER).to_owned();
+    let record = healing.found(Found { kind: Kind::Metadata, shard: None, what: what.to_owned(), reason, detail });
+    let identity = Identity::draw(&config.node_name, &cluster);
+    Ok((identity, Some(Damage { record, cluster, former, replicas: remains.replicas()? })))
 }
 
-fn examine(dir: &Path, node_name: &str) -> Result<Result<Identity, Damage>, Error> {
+fn examine(dir: &Path, node_name: &str) -> Result<Result<Identity, Fault>, Error> {
     let found = dir.join("identity").try_exists().map_err(io_error("look for the identity in", dir))?;
     let mut remains = false;
     for name in OF_A_CLUSTER {
         remains |= has_files(&dir.join(name))?;
     }
-    let known = || read_export(&dir.join("meta")).ok().flatten().map(|e| e.state.cluster).unwrap_or_default();
     if !found && remains {
         let detail = "the identity is missing beside data of a cluster".to_owned();
-        return Ok(Err(Damage { what: "identity", reason: Reason::IdentityMissing, detail, cluster: known() }));
+        return Ok(Err(Fault { what: "identity", reason: Reason::IdentityMissing, detail }));
     }
     let identity = match Identity::load_or_create(dir, node_name) {
         Ok(identity) => identity,
         Err(Error::Identity { reason, .. }) => {
             let detail = format!("the identity does not decode: {reason}");
-            return Ok(Err(Damage { what: "identity", reason: Reason::IdentityDamaged, detail, cluster: known() }));
+            return Ok(Err(Fault { what: "identity", reason: Reason::IdentityDamaged, detail }));
         }
         Err(error) => return Err(error),
     };
+    let damage = |reason, detail| Ok(Err(Fault { what: "metadata", reason, detail }));
     if identity.cluster.is_empty() {
-        return Ok(Ok(identity));
+        return match has_files(&dir.join("meta"))? || has_files(&dir.join("shards"))? {
+            true => damage(Reason::NotAMember, "data of a cluster that this node is not a member of".to_owned()),
+            false => Ok(Ok(identity)),
+        };
     }
-    let whose = format!("this was node {} of cluster {}", identity.node_id, identity.cluster);
-    let damage = |reason, detail: String| {
-        let (what, detail, cluster) = ("metadata", format!("{detail}; {whose}"), identity.cluster.clone());
-        Ok(Err(Damage { what, reason, detail, cluster }))
-    };
     let meta = dir.join("meta");
     let export = match read_export(&meta) {
         Ok(export) => export,
@@ -164,31 +157,9 @@ fn has_files(dir: &Path) -> Result<bool, Error> {
 }
 
 /// Nobody else is named who could have a copy of anything.
-fn names_nobody_else(config: &ClusterConfig) -> bool {
+pub(super) fn names_nobody_else(config: &ClusterConfig) -> bool {
     let own = format!("{}:{}", config.advertise_host, config.gossip_listen.port());
     config.join.iter().all(|seed| *seed == own)
-}
-
-fn put_away(dir: &Path, healing: &Healing, id: u64) -> Result<(), Error> {
-    for name in OF_A_CLUSTER {
-        let path = dir.join(name);
-        healing.quarantine(id, &path).map_err(io_error("quarantine", &path))?;
-    }
-    Ok(())
-}
-
-fn put_away_remains(dir: &Path, healing: &Healing) -> Result<(), Error> {
-    if !has_files(&dir.join("meta"))? && !has_files(&dir.join("shards"))? {
-        return Ok(());
-    }
-    let records = healing.records();
-    let open = records.iter().rev().find(|r| r.kind == Kind::Metadata && r.state != State::Healed);
-    let id = open.map(|r| r.id).unwrap_or_else(|| {
-        let (what, detail) = ("metadata".to_owned(), "data of a cluster that this node is not a member of".to_owned());
-        healing.found(Found { kind: Kind::Metadata, shard: None, what, reason: Reason::NotAMember, detail })
-    });
-    info!(path = %dir.display(), "moving data of an earlier membership into quarantine");
-    put_away(dir, healing, id)
 }
 
 #[cfg(test)]
@@ -208,9 +179,10 @@ mod tests {
     }
 
     #[test]
-    fn damaged_metadata_makes_a_new_node_that_only_joins() {
+    fn damaged_metadata_moves_no_file() {
         type Break = fn(&Path);
-        let cases: [(&str, Break, &str); 6] = [
+        let cases: [(&str, Break, &str); 7] = [
+            ("not_a_member", |d| Identity::draw("n1", "").save(d).unwrap(), ANY_CLUSTER),
             ("identity_missing", |d| fs::remove_file(d.join("identity")).unwrap(), ANY_CLUSTER),
             ("identity_damaged", |d| fs::write(d.join("identity"), "x").unwrap(), ANY_CLUSTER),
             ("identity_damaged", |d| fs::write(d.join("identity"), b"trine\xff\n").unwrap(), ANY_CLUSTER),
@@ -232,15 +204,16 @@ mod tests {
             damage(dir.path());
             let healing = Healing::open(dir.path()).unwrap();
             let with = config(dir.path(), &["127.0.0.1:1", "127.0.0.2:1"]);
-            let after = identity(&with, &healing).unwrap();
+            let on_disk = fs::read(dir.path().join("identity")).ok();
+            let (after, found) = identity(&with, &healing).unwrap();
             assert_ne!(after.node_id, before.node_id, "{reason}");
             assert_eq!((after.rejoin.as_str(), after.cluster.as_str()), (rejoin, ""), "{reason}");
             assert_eq!(healing.records()[0].reason.words(), reason);
             for name in OF_A_CLUSTER {
-                assert!(!dir.path().join(name).exists(), "{reason}");
-                assert!(dir.path().join("quarantine/000001").join(name).join("file").exists(), "{reason}");
+                assert!(dir.path().join(name).join("file").exists(), "{reason}");
             }
-            assert_eq!(identity(&with, &healing).unwrap(), after, "a second start goes on");
+            assert_eq!(fs::read(dir.path().join("identity")).ok(), on_disk, "{reason}");
+            assert_eq!(identity(&with, &healing).unwrap().1.unwrap().record, found.unwrap().record, "a second start");
         }
     }
 
@@ -259,7 +232,7 @@ mod tests {
         assert!(matches!(refused, Error::NotWritable { .. }));
         assert!(dir.path().join("wal/file").exists() && healing.records().is_empty());
         // The probe is gone, and with it what was in its way.
-        assert_eq!(identity(&with, &healing).unwrap().cluster, "");
+        assert_eq!(identity(&with, &healing).unwrap().0.cluster, "");
         assert_eq!(healing.records()[0].reason, Reason::StoreDamaged);
     }
 
@@ -270,7 +243,7 @@ mod tests {
         crate::meta::write_export(&dir.path().join("meta"), &crate::meta::Export::default()).unwrap();
         fs::write(dir.path().join("meta/meta.state"), "x").unwrap();
         let healing = Healing::open(dir.path()).unwrap();
-        assert_eq!(identity(&config(dir.path(), &["127.0.0.2:1"]), &healing).unwrap(), before, "no new node");
+        assert_eq!(identity(&config(dir.path(), &["127.0.0.2:1"]), &healing).unwrap().0, before, "no new node");
         let record = &healing.records()[0];
         assert_eq!((&record.reason, record.state, record.kept.as_str()), (&Reason::ExportDamaged, State::Healed, ""));
         assert!(dir.path().join("shards/file").exists());
@@ -296,10 +269,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let healing = Healing::open(dir.path()).unwrap();
         let with = config(dir.path(), &["127.0.0.2:1"]);
-        let new = identity(&with, &healing).unwrap();
+        let (new, _) = identity(&with, &healing).unwrap();
         assert_eq!(new.rejoin, "");
         let before = member(dir.path());
-        assert_eq!(identity(&with, &healing).unwrap(), before);
+        assert_eq!(identity(&with, &healing).unwrap().0, before);
         assert_eq!(healing.records(), []);
     }
 
@@ -314,21 +287,10 @@ mod tests {
         fs::write(&path, [b"TRNX".as_slice(), &body, blake3::hash(&body).as_bytes()].concat()).unwrap();
         let said = refused();
         assert!(said.contains("version 9 is not known; this release reads versions 6 to 8"), "{said}");
-        let body = "trine-identity 3\nnode_id 5\n";
+        let body = "trine-identity 4\nnode_id 5\n";
         fs::write(dir.path().join("identity"), format!("{body}crc {:08x}\n", Identity::checksum(body))).unwrap();
         let said = refused();
-        assert!(said.contains("version \"trine-identity 3\" is not known"), "{said}");
+        assert!(said.contains("version \"trine-identity 4\" is not known"), "{said}");
         assert!(dir.path().join("wal/file").exists() && healing.records().is_empty());
-    }
-
-    #[test]
-    fn what_a_crash_left_is_put_away() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut id = member(dir.path());
-        id.cluster = String::new();
-        id.save(dir.path()).unwrap();
-        let healing = Healing::open(dir.path()).unwrap();
-        identity(&config(dir.path(), &[]), &healing).unwrap();
-        assert!(!dir.path().join("shards").exists() && dir.path().join("quarantine/000001/shards").exists());
     }
 }

@@ -283,7 +283,13 @@ impl Node for NodeService {
         let refusal = meta.refusal(request.node).or_else(|| super::releases::refusal(&self.context, &request));
         let gone = refusal.map(|refusal| refusal.words()).unwrap_or_default();
         let member = meta.nodes.contains_key(&request.node);
-        Ok(Response::new(StandingReply { member, gone, meta_gone: meta.has_dropped_meta(request.meta_replica) }))
+        Ok(Response::new(StandingReply {
+            member,
+            gone,
+            meta_gone: meta.has_dropped_meta(request.meta_replica),
+            has_name: meta.namesake(request.node, &request.name).is_some(),
+            level: meta.level.number(),
+        }))
     }
 
     async fn healing(&self, request: Request<HealingRequest>) -> Result<Response<HealingReply>, Status> {

@@ -12,7 +12,8 @@ use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::NodeContext;
 use crate::error::{Error, PeerError, chain, io_error};
 use crate::host::clock::unix_ms;
-use crate::host::level::{Level, as_absent, let_first_release_in, number_of, shut_first_release_out};
+use crate::host::identity::Identity;
+use crate::host::level::{Level, as_absent, let_older_releases_in, number_of, shut_older_releases_out};
 use crate::meta::{self, Command, NodeRecord};
 use crate::rpc::{answer, proto};
 
@@ -139,21 +140,24 @@ pub(super) async fn answer_upgrade(
     let changed = tokio::task::spawn_blocking(move || change_files(&dir, current, &request)).await;
     let changed = changed.map_err(|error| tonic::Status::internal(error.to_string()))?;
     let is_held = changed.map_err(|error| tonic::Status::internal(chain(&error)))?;
-    Ok(tonic::Response::new(proto::UpgradeReply { is_held, started_unix_ms: context.started_unix_ms }))
+    let running_ms = context.started.elapsed().as_millis() as u64;
+    Ok(tonic::Response::new(proto::UpgradeReply { is_held, started_unix_ms: context.started_unix_ms, running_ms }))
 }
 
 /// Returns whether the upgrade is held.
 fn change_files(dir: &std::path::Path, current: Level, request: &proto::UpgradeRequest) -> Result<bool, Error> {
     let prepared = match request.prepare {
         0 => Ok(()),
-        level if level > Level::FIRST.number() => shut_first_release_out(dir),
-        _ if current == Level::FIRST => let_first_release_in(dir),
-        _ => Ok(()),
+        level if level > Level::FIRST.number() => shut_older_releases_out(dir, level),
+        _ => let_older_releases_in(dir, current),
     };
     prepared.map_err(io_error("prepare for a new level", dir))?;
     let held = dir.join(HELD);
     match request.hold {
-        Some(true) => std::fs::write(&held, "").map_err(io_error("create", &held))?,
+        Some(true) => {
+            let created = std::fs::write(&held, "").and_then(|()| std::fs::File::open(dir)?.sync_all());
+            created.map_err(io_error("create", &held))?;
+        }
         Some(false) if held.exists() => std::fs::remove_file(&held).map_err(io_error("remove", &held))?,
         _ => {}
     }
@@ -180,11 +184,12 @@ async fn view(context: &NodeContext, lost: &[String]) -> UpgradeView {
         let is_excused = meta.is_drained(record.id) || lost.contains(&record.name);
         !(is_excused && matches!(reply, Err(Blocks::NoAnswer(_))))
     });
-    let started_ms = replies.iter().filter_map(|(_, reply)| Some(reply.as_ref().ok()?.started_unix_ms)).max();
+    // Running time, because a wrong clock must not end the time in which a rollback works.
+    let running_ms = replies.iter().filter_map(|(_, reply)| Some(reply.as_ref().ok()?.running_ms)).min();
     let is_held =
         meta.level < Level::NEWEST && replies.iter().any(|(_, reply)| reply.as_ref().is_ok_and(|reply| reply.is_held));
     let is_blocked = replies.iter().any(|(_, reply)| reply.is_err());
-    let finalize_at_ms = started_ms.map(|started_ms| started_ms + TRIAL.as_millis() as u64);
+    let finalize_at_ms = running_ms.map(|running_ms| unix_ms() + (TRIAL.as_millis() as u64).saturating_sub(running_ms));
     UpgradeView {
         level: meta.level,
         is_held,
@@ -258,10 +263,13 @@ async fn finalize(context: &NodeContext, is_asked: bool, lost: &[String]) -> Res
 /// Finalises an upgrade once all nodes have run the new release for a day. Runs on every node, works on the metadata's leader.
 pub(super) async fn finalize_in_time(context: Arc<NodeContext>) {
     let mut looks = tokio::time::interval(LOOK_EVERY);
+    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut was_prepared = false;
     loop {
         looks.tick().await;
+        was_prepared = undo_stale_preparation(&context, was_prepared);
         let leads = context.meta.get().is_some_and(|meta| meta.group.status().is_leader);
-        if !leads || context.meta().level >= Level::NEWEST {
+        if !leads || context.started.elapsed() < TRIAL || context.meta().level >= Level::NEWEST {
             continue;
         }
         let due = view(&context, &[]).await.finalize_at_ms.is_some_and(|at_ms| at_ms <= unix_ms());
@@ -269,4 +277,22 @@ pub(super) async fn finalize_in_time(context: Arc<NodeContext>) {
             warn!(error = chain(&error), "the upgrade could not be finalised, trying again");
         }
     }
+}
+
+/// Lets the release before in again if the level has not risen between two looks. The finalising node may have died.
+/// Returns whether the data directory is prepared for a level that the cluster lacks.
+fn undo_stale_preparation(context: &NodeContext, was_prepared: bool) -> bool {
+    let is_current = context.meta.get().is_some_and(|meta| {
+        let status = meta.group.status();
+        meta.group.has_caught_up() && status.applied.map(|position| position.index) == status.last_log
+    });
+    let (dir, level) = (&context.config.data_dir, context.meta().level);
+    let is_prepared = is_current && level < Level::FOURTH && Identity::is_closed(dir);
+    if is_prepared && was_prepared {
+        match let_older_releases_in(dir, level) {
+            Ok(()) => info!("the upgrade was not finalised, so this node can still return to the release before"),
+            Err(error) => warn!(%error, "the data directory could not be opened to the release before, retrying"),
+        }
+    }
+    is_prepared && !was_prepared
 }

@@ -12,7 +12,9 @@ use trine_store::wal::WalStats;
 
 use super::membership::update_own_record;
 use crate::context::{NodeContext, NodeLog};
+use crate::host::level::Level;
 use crate::host::watchdog::{RuntimeKind, Watching};
+use crate::meta::write_spare;
 use crate::reconciler::end_process;
 use crate::shard::Arbiters;
 
@@ -24,6 +26,9 @@ const MEASURE_EVERY: Duration = Duration::from_secs(60);
 const GONE_CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Interval at which a node looks whether clocks still differ.
 const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Max rate at which the spare export is rewritten.
+const SPARE_BYTES_PER_S: u64 = 1 << 20;
+const SPARE_RETRY: Duration = Duration::from_secs(60);
 
 /// Keeps the account of the disk, what is announced, and what holds the log back up to date. Waits for no other node.
 pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log_pressure: watch::Sender<Vec<u64>>) {
@@ -132,6 +137,36 @@ pub(super) async fn purge_metadata_log(context: Arc<NodeContext>) {
         if let Err(error) = done.await {
             warn!(%error, "the metadata log was not purged");
         }
+    }
+}
+
+/// Keeps a recent export for a recovery. The group's own export may be 64 entries old.
+pub(super) async fn keep_spare_export(context: Arc<NodeContext>) {
+    let Some(meta) = context.meta.get() else { return };
+    let mut changes = meta.state.clone();
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        // During a replay, the file is newer than the state.
+        while !meta.group.has_caught_up() {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        if changes.borrow_and_update().level < Level::FOURTH {
+            continue;
+        }
+        let (machine, dir) = (meta.machine.clone(), context.config.data_dir.clone());
+        let write = move || {
+            let bytes = machine.export_bytes();
+            write_spare(&dir, &bytes).map(|()| bytes.len() as u64)
+        };
+        let pause = match tokio::task::spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(bytes) => Duration::from_secs(bytes.div_ceil(SPARE_BYTES_PER_S)),
+            Err(error) => {
+                warn!(%error, "the spare export of the metadata could not be written, retrying");
+                changes.mark_changed();
+                SPARE_RETRY
+            }
+        };
+        tokio::time::sleep(pause).await;
     }
 }
 

@@ -29,6 +29,13 @@ pub enum NotReady {
          nodes with a copy of the metadata run; this node sees {seen}"
     )]
     NoMetadata { cluster: String, seen: LiveNodes },
+    #[error("this node's metadata is damaged, so it keeps its data and waits: {reason}")]
+    Damaged { reason: String },
+    #[error(
+        "not in a cluster yet: {node} waits for its cluster, so this node creates no new one; see \"Damaged metadata\" in \
+         docs/operations/recovery.md"
+    )]
+    OtherWaits { node: String },
     #[error("not in a cluster yet: joining through {member}")]
     Joining { member: String },
     #[error(
@@ -86,6 +93,9 @@ impl NotReady {
         if let Some(member) = live.values().find(|p| !p.cluster.is_empty()) {
             return Self::Joining { member: member.node.name.clone() };
         }
+        if let Some(waiting) = live.values().find(|peer| !peer.rejoin.is_empty()) {
+            return Self::OtherWaits { node: waiting.node.name.clone() };
+        }
         if expect == 0 { Self::NoClusterToJoin { seen } } else { Self::TooFewNodes { expect, seen } }
     }
 }
@@ -138,6 +148,9 @@ impl NodeContext {
     }
 
     fn ready_first(&self) -> Result<(), NotReady> {
+        if let Some(reason) = self.damage.load().as_deref() {
+            return Err(NotReady::Damaged { reason: reason.clone() });
+        }
         if self.log.get().is_none() {
             let (read_bytes, total_bytes) = self.boot.log.bytes();
             return Err(NotReady::OpeningLog { read_bytes, total_bytes });
@@ -263,6 +276,7 @@ mod tests {
                 ready: false,
                 disk_full: false,
                 room_from_ms: [i64::MIN; 3],
+                rejoin: String::new(),
                 labels: String::new(),
                 gossip: None,
             },

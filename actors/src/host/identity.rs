@@ -2,11 +2,16 @@
 use std::fs;
 use std::io::Write;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use crate::error::{Error, IdentityError, io_error};
 
 const FILE: &str = "identity";
 pub(crate) const HEADER: &str = "trine-identity 2";
+/// The same fields from level 4 on. Releases up to 0.3.0 refuse this version before they judge any other file.
+const CLOSED_HEADER: &str = "trine-identity 3";
+/// The version and the fields have different writers, and each one keeps what the other has written.
+static WRITING: Mutex<()> = Mutex::new(());
 /// [`Identity::rejoin`] when it is not known which cluster it was.
 pub const ANY_CLUSTER: &str = "any";
 
@@ -81,10 +86,31 @@ impl Identity {
         Self { node_id, node_name, cluster: String::new(), meta_replica: 0, meta_opened: false, rejoin }
     }
 
-    /// Writes the identity durably.
+    /// Writes the identity durably, in the version that the file has.
     pub fn save(&self, dir: &Path) -> Result<(), Error> {
+        let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        self.write(dir, Self::is_closed(dir))
+    }
+
+    /// Whether releases up to 0.3.0 refuse the data directory.
+    pub(crate) fn is_closed(dir: &Path) -> bool {
+        fs::read(dir.join(FILE)).is_ok_and(|bytes| bytes.starts_with(CLOSED_HEADER.as_bytes()))
+    }
+
+    /// Changes the version of the file. One that is missing or damaged gets it once it is replaced.
+    pub(super) fn set_closed(dir: &Path, is_closed: bool) -> Result<(), Error> {
+        let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        match Self::load(dir) {
+            Ok(Some(identity)) if Self::is_closed(dir) != is_closed => identity.write(dir, is_closed),
+            Ok(_) | Err(Error::Identity { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn write(&self, dir: &Path, is_closed: bool) -> Result<(), Error> {
+        let header = if is_closed { CLOSED_HEADER } else { HEADER };
         let body = format!(
-            "{HEADER}\nnode_id {}\nnode_name {}\ncluster {}\nmeta_replica {}\nmeta_opened {}\nrejoin {}\n",
+            "{header}\nnode_id {}\nnode_name {}\ncluster {}\nmeta_replica {}\nmeta_opened {}\nrejoin {}\n",
             self.node_id,
             self.node_name,
             self.cluster,
@@ -115,7 +141,7 @@ impl Identity {
         }
         let mut lines = body.lines();
         let header = lines.next().unwrap_or_default();
-        if header != HEADER {
+        if header != HEADER && header != CLOSED_HEADER {
             return Err(IdentityError::Version { found: header.to_owned() });
         }
         let mut field = |name: &'static str| {
@@ -153,12 +179,29 @@ mod tests {
     }
 
     #[test]
+    fn version_3_differs_only_in_its_number_and_can_be_undone() {
+        let dir = tempfile::tempdir().unwrap();
+        let identity = Identity { node_id: 5, cluster: "c".into(), meta_replica: 2, ..Identity::draw("n1", "") };
+        identity.save(dir.path()).unwrap();
+        for (is_closed, version) in [(true, 3), (false, 2)] {
+            Identity::set_closed(dir.path(), is_closed).unwrap();
+            identity.save(dir.path()).unwrap();
+            let body = format!(
+                "trine-identity {version}\nnode_id 5\nnode_name n1\ncluster c\nmeta_replica 2\nmeta_opened 0\nrejoin \n"
+            );
+            let expected = format!("{body}crc {:08x}\n", Identity::checksum(&body));
+            assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), expected);
+            assert_eq!(Identity::read(dir.path()).unwrap(), identity);
+        }
+    }
+
+    #[test]
     fn another_version_is_named() {
         let body = "trine-identity 1\nnode_id 5\nnode_name n1\ncluster c\nmeta_replica 2\n";
         let refused = Identity::parse(&format!("{body}crc {:08x}\n", Identity::checksum(body))).unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "version \"trine-identity 1\" is not known; this release reads \"trine-identity 2\""
+            "version \"trine-identity 1\" is not known; this release reads versions 2 and 3"
         );
     }
 

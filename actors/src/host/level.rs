@@ -5,6 +5,8 @@ use std::path::Path;
 
 pub use trine_store::level::{Level, announced, as_absent, is_first_release, number_of, release_of};
 
+use super::identity::Identity;
+
 /// File that the first release creates when it starts. It ends if it cannot.
 const PROBE_OF_FIRST_RELEASE: &str = "write.probe";
 
@@ -13,8 +15,29 @@ pub(crate) fn speaks_tls(version: &str) -> bool {
     number_of(version) > Level::FIRST.number()
 }
 
+/// Makes the releases below a level refuse a data directory. They would take newer files for damage.
+///
+/// No mark makes 0.2.0 refuse a directory that 0.3.0 opens.
+pub(crate) fn shut_older_releases_out(data_dir: &Path, level: u32) -> io::Result<()> {
+    if level > Level::FIRST.number() {
+        shut_first_release_out(data_dir)?;
+    }
+    if level >= Level::FOURTH.number() {
+        Identity::set_closed(data_dir, true).map_err(io::Error::other)?;
+    }
+    Ok(())
+}
+
+/// Undoes the preparation for a level above the one that the cluster has.
+pub(crate) fn let_older_releases_in(data_dir: &Path, level: Level) -> io::Result<()> {
+    if level < Level::FOURTH {
+        Identity::set_closed(data_dir, false).map_err(io::Error::other)?;
+    }
+    if level == Level::FIRST { let_first_release_in(data_dir) } else { Ok(()) }
+}
+
 /// Keeps the first release from opening a data directory: it would take newer files for damage and put all data away.
-pub(crate) fn shut_first_release_out(data_dir: &Path) -> io::Result<()> {
+fn shut_first_release_out(data_dir: &Path) -> io::Result<()> {
     let path = data_dir.join(PROBE_OF_FIRST_RELEASE);
     match fs::create_dir(&path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
@@ -29,7 +52,7 @@ pub(crate) fn shut_first_release_out(data_dir: &Path) -> io::Result<()> {
 }
 
 /// Lets the first release open a data directory again, which has nothing that it does not know.
-pub(crate) fn let_first_release_in(data_dir: &Path) -> io::Result<()> {
+fn let_first_release_in(data_dir: &Path) -> io::Result<()> {
     match fs::remove_dir(data_dir.join(PROBE_OF_FIRST_RELEASE)) {
         Err(error) if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Err(error),
         _ => Ok(()),

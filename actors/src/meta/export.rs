@@ -20,12 +20,14 @@ use serde::{Deserialize, Serialize};
 
 use super::envelope::{append, take};
 use super::state::MetaState;
-use crate::host::level::{Level, shut_first_release_out};
+use crate::host::level::{Level, shut_older_releases_out};
 
 /// Name of the file in the metadata's directory.
 pub(crate) const FILE: &str = "meta.state";
 /// The second copy, written after the first and before the log is purged.
 const COPY: &str = "meta.state.copy";
+/// A recent export outside of the metadata's directory. Only a repair or a recovery reads it.
+pub(crate) const SPARE_FILE: &str = "metadata.spare";
 const MAGIC: &[u8; 4] = b"TRNX";
 /// The version without a level and sections.
 const FIRST_VERSION: u8 = 6;
@@ -134,20 +136,31 @@ pub(crate) fn mend_export(dir: &Path) -> io::Result<Option<String>> {
 
 /// Replaces the export of a metadata directory, each copy atomically and durably.
 pub(crate) fn write_export(dir: &Path, export: &Export) -> io::Result<()> {
-    if let Some(data_dir) = dir.parent().filter(|_| export.state.level > Level::FIRST) {
-        shut_first_release_out(data_dir)?;
+    if let Some(data_dir) = dir.parent() {
+        shut_older_releases_out(data_dir, export.state.level.number())?;
     }
     let bytes = encode_export(export);
-    for name in [FILE, COPY] {
-        let temporary = dir.join("meta.state.new");
-        let mut file = fs::File::create(&temporary)?;
-        file.write_all(&bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, dir.join(name))?;
-        // The second is begun once the first is there for good.
-        fs::File::open(dir)?.sync_all()?;
-    }
-    Ok(())
+    [FILE, COPY].into_iter().try_for_each(|name| write_copy(dir, name, &bytes))
+}
+
+/// The spare export of a data directory; `None` when there is none.
+pub(crate) fn read_spare(data_dir: &Path) -> io::Result<Option<Export>> {
+    read_copy(data_dir, SPARE_FILE)
+}
+
+/// Replaces the spare export by an encoded one of level 4 or later.
+pub(crate) fn write_spare(data_dir: &Path, bytes: &[u8]) -> io::Result<()> {
+    shut_older_releases_out(data_dir, Level::FOURTH.number())?;
+    write_copy(data_dir, SPARE_FILE, bytes)
+}
+
+fn write_copy(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let temporary = dir.join("meta.state.new");
+    let mut file = fs::File::create(&temporary)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&temporary, dir.join(name))?;
+    fs::File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]

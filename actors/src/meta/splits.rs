@@ -80,7 +80,7 @@ impl MetaState {
     }
 
     /// Begins the next splits of the running operations, and ends those operations that have all their shards.
-    pub(super) fn advance_splits(&mut self, at_ms: u64) {
+    pub(crate) fn advance_splits(&mut self, at_ms: u64) {
         let running = self.balance.open.iter().filter(|operation| operation.state == OperationState::Running);
         let cuts = running.filter_map(|operation| match &operation.work.task()?.kind {
             TaskKind::Split { cuts, .. } => Some((operation.id.clone(), cuts.clone())),

@@ -1,9 +1,11 @@
 //! Damaged replicas of this node: put away, replaced through the metadata, followed until they are healed, and cleaned
 //! up.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 use trine_raft::ReplicaId;
@@ -11,16 +13,19 @@ use trine_store::shard::entry_of;
 
 use super::Reconciler;
 use super::disk::{Disk, Loss};
-use crate::context::NodeLog;
+use crate::context::{NodeContext, NodeLog};
 use crate::error::chain;
 use crate::error::wire_text::{Reason, Refusal};
 use crate::host::clock::unix_ms;
 use crate::host::healing::{Found, Kind, Record, State};
 use crate::meta::{self, Command, MetaState, Reply};
+use crate::rpc::{answer, proto};
 use crate::shard::directory;
 
 /// Between two tries to have a replica replaced.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
+/// Time limit for another node's status. The reconciler's round waits for it.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Between two looks at how far healing is.
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 /// Between two searches for what can go.
@@ -98,6 +103,17 @@ fn metadata_healed(reason: &Reason) -> Option<&'static str> {
     })
 }
 
+/// Shards that another node leads.
+async fn led_elsewhere(context: &NodeContext) -> BTreeSet<u32> {
+    let others = context.live().into_keys().filter(|node| *node != context.node_id());
+    let asks = others.map(|node| async move {
+        let request = proto::StatusRequest { to: context.peers.to(node) };
+        answer(STATUS_TIMEOUT, context.peers.client(node)?.status(request)).await
+    });
+    let replicas = join_all(asks).await.into_iter().flatten().flat_map(|status| status.replicas);
+    replicas.filter(|replica| replica.leads).map(|replica| replica.shard).collect()
+}
+
 impl Reconciler {
     pub(super) fn disk<'a>(&'a self, replica: u64) -> Disk<'a> {
         let NodeLog { wal, corrupt_streams } = &*self.log;
@@ -138,8 +154,9 @@ impl Reconciler {
             self.publish_closed();
         }
         let shards: Vec<u32> = self.damaged.keys().copied().collect();
+        let led = OnceCell::new();
         for shard in shards {
-            if !self.have_replaced(shard).await {
+            if !self.have_replaced(shard, &led).await {
                 break;
             }
         }
@@ -152,8 +169,8 @@ impl Reconciler {
         }
     }
 
-    /// Whether the metadata group answers, so that more can be asked of it.
-    async fn have_replaced(&mut self, shard: u32) -> bool {
+    /// Whether the metadata group answers, so that more can be asked of it. `led` caches [`led_elsewhere`].
+    async fn have_replaced(&mut self, shard: u32, led: &OnceCell<BTreeSet<u32>>) -> bool {
         let me = self.context.node_id();
         let Some(closed) = self.damaged.get_mut(&shard).filter(|c| c.asked.is_none_or(|at| at.elapsed() >= ASK_AGAIN))
         else {
@@ -163,6 +180,11 @@ impl Reconciler {
         let (replica, record) = (closed.replica, closed.record);
         let command = Command::ReplaceReplica { shard, replica, node: me, lost: true };
         let healing = &self.context.healing;
+        let has_others = self.context.meta().record(shard).is_some_and(|held| held.nodes().any(|node| node != me));
+        if has_others && !led.get_or_init(|| led_elsewhere(&self.context)).await.contains(&shard) {
+            // The same event may have damaged the other replicas, and this one may be the best that is left.
+            return true;
+        }
         match self.context.meta_submit(&command).await {
             Ok(Reply::Replica(new)) => {
                 let dir = directory(&self.replica_context.data_dir, shard, replica);

@@ -1,20 +1,25 @@
-//! Offline: makes one copy of the metadata the only one, after a majority of its replicas is lost for good.
+//! Offline: makes one copy of the metadata the only one, after a majority of its replicas is lost or damaged.
 //!
 //! The copy goes on under a new replica id, as the only voter, at a position above all that it knows, in a term above
 //! all that it voted in: no old replica of the group can be taken for a member of it. Ids that the lost replicas may
 //! have given away since are skipped. The old store is kept in quarantine. Nodes that survive notice at their next
 //! start that their replica of the metadata belongs to the past, and are given new ones (see `cluster::boot`).
+mod layout;
+
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
-use trine_raft::{NodeId, Payload, Position, ReplicaId, create_store, read_stored_log, sole_voter};
+use trine_raft::{NodeId, Position, ReplicaId, create_store, sole_voter};
 
+use super::remains::{RECOVERED_DIR, Remains};
 use crate::error::{Error, RecoverError, io_error};
 use crate::host::healing::{Found, Healing, Kind, Reason, State};
 use crate::host::identity::Identity;
+use crate::host::level::shut_older_releases_out;
 use crate::host::owner::Owner;
-use crate::meta::{Command, Export, ReplicaRecord, ShardRecord, decode, decode_export, read_export, write_export};
+use crate::meta::{Export, ReplicaRecord, SPARE_FILE, ShardRecord, decode_export, write_export};
 
 /// Ids skipped, since lost replicas of the metadata may have given them away.
 const IDS_SKIPPED: u64 = 1 << 32;
@@ -28,13 +33,19 @@ pub struct Plan {
     export: Export,
     /// A term that nothing in the copy is above of.
     term: u64,
+    /// The reason if the node has applied entries that the copy may lack.
+    gap: Option<String>,
 }
 
 impl Plan {
     /// The plan of an exported file.
     pub fn of_export(bytes: &[u8]) -> Result<Self, Error> {
         let export = decode_export(bytes).map_err(RecoverError::Export)?;
-        Ok(Self { term: export.position.map_or(0, |p| p.0), export })
+        Ok(Self {
+            term: export.position.map_or(0, |p| p.0),
+            export,
+            gap: Some("the copy is an exported file".to_owned()),
+        })
     }
 
     /// The warning where this plan knows less than `own`, what the data directory has.
@@ -44,6 +55,11 @@ impl Plan {
         (from < here).then(|| {
             format!("the export ends at entry {from}, the node's own copy at entry {here}: what is between would be forgotten")
         })
+    }
+
+    /// The reason if the copy may lack changes that this node had.
+    pub fn gap(&self) -> Option<&str> {
+        self.gap.as_deref()
     }
 
     /// Id of the cluster.
@@ -69,55 +85,53 @@ impl fmt::Display for Plan {
 
 /// Reads what a data directory, or an exported file, knows of the metadata. Changes nothing.
 pub async fn read_plan(data_dir: &Path, from: Option<&Path>) -> Result<Plan, Error> {
-    let identity = member(data_dir)?;
-    let _stopped = lock(data_dir)?;
-    let plan = match from {
-        Some(path) => Plan::of_export(&fs::read(path).map_err(io_error("read the export", path))?)?,
-        None => {
-            let dir = data_dir.join("meta");
-            let export = read_export(&dir).map_err(io_error("read the metadata in", &dir))?.unwrap_or_default();
-            let (log_dir, cluster) = (dir.join("log"), identity.cluster.clone());
-            let replica = ReplicaId(identity.meta_replica);
-            let log = tokio::task::spawn_blocking(move || read_stored_log(&log_dir, &cluster, replica)).await;
-            let log = log.map_err(|_| Error::Panicked { what: "the metadata" })?.map_err(RecoverError::Log)?;
-            // What is in the log may have been acknowledged, whether this copy knows that it was committed or not.
-            let mut plan = Plan { term: log.term.max(export.position.map_or(0, |p| p.0)), export };
-            for entry in log.entries {
-                plan.apply(entry.position, entry.payload);
+    let (data_dir, from) = (data_dir.to_owned(), from.map(Path::to_owned));
+    blocking(move || {
+        let _stopped = lock(&data_dir)?;
+        let remains = Remains::find(&data_dir)?;
+        let plan = match &from {
+            Some(path) => Plan::of_export(&fs::read(path).map_err(io_error("read the export", path))?)?,
+            None => {
+                let (export, log) = remains.metadata()?;
+                Plan { term: log.term.max(export.position.map_or(0, |p| p.0)), export, gap: log.damage }
             }
-            plan
-        }
-    };
-    if plan.cluster() != identity.cluster {
-        let copy = plan.cluster().to_owned();
-        return Err(RecoverError::OtherCluster { copy, node: identity.cluster }.into());
-    }
-    if !plan.export.state.nodes.contains_key(&identity.node_id) {
-        return Err(RecoverError::UnknownNode { node: identity.node_id }.into());
-    }
-    Ok(plan)
+        };
+        plan.member(&remains, &data_dir).map(|_| plan)
+    })
+    .await
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Error> {
+    tokio::task::spawn_blocking(work).await.map_err(|_| Error::Panicked { what: "the metadata" })?
 }
 
 impl Plan {
-    fn apply(&mut self, position: Position, payload: Payload) {
-        let at = (position.term, position.leader, position.index);
-        if self.export.position.is_some_and(|known| known.2 >= position.index) {
-            return;
-        }
-        self.export.position = Some(at);
-        if let Payload::Normal(bytes) = payload
-            && let Ok(command) = decode::<Command>("command", &bytes)
-        {
-            drop(self.export.state.apply(command));
+    /// The identity that the node had in this cluster.
+    fn member(&self, remains: &Remains, data_dir: &Path) -> Result<Identity, Error> {
+        let (path, copy) = (data_dir.display().to_string(), self.cluster().to_owned());
+        match remains.former_identity(&self.export.state, &Default::default())? {
+            None if remains.replicas()?.is_empty() => Err(RecoverError::NoCluster { path }.into()),
+            _ if copy.is_empty() => Err(RecoverError::NoCopy { path }.into()),
+            None => Err(RecoverError::NoCluster { path }.into()),
+            Some(identity) if identity.cluster == copy => Ok(identity),
+            Some(identity) => Err(RecoverError::OtherCluster { copy, node: identity.cluster }.into()),
         }
     }
 
     /// The state as it goes on, with this node's new replica as the only one of the metadata.
     fn become_sole(mut self, node: u64, now_ns: i64) -> Result<(Export, Position), Error> {
         let state = &mut self.export.state;
-        let replica = state.next_replica.checked_add(IDS_SKIPPED).ok_or(RecoverError::NoIds)?;
-        state.unknown_replicas.push((state.next_replica, replica));
-        state.next_replica = replica + 1;
+        if !state.nodes.contains_key(&node) {
+            return Err(RecoverError::UnknownNode { node }.into());
+        }
+        let mut known: BTreeSet<u64> = state.opened.range(state.next_replica..).copied().collect();
+        let replica =
+            known.last().unwrap_or(&state.next_replica).checked_add(IDS_SKIPPED).ok_or(RecoverError::NoIds)?;
+        known.insert(replica);
+        for id in known {
+            state.unknown_replicas.extend((state.next_replica < id).then_some((state.next_replica, id)));
+            state.next_replica = id + 1;
+        }
         // Lost replicas may have settled more than this copy knows of, up to about now: no spread begins in what they
         // settled.
         state.places.settle_for_recovery(now_ns.saturating_add(HORIZON_SKIPPED_NS));
@@ -143,60 +157,68 @@ pub async fn recover_metadata(data_dir: &Path, plan: Plan, confirmed: &str) -> R
         let (cluster, confirmed) = (plan.cluster().to_owned(), confirmed.to_owned());
         return Err(RecoverError::NotConfirmed { cluster, confirmed }.into());
     }
-    let mut identity = member(data_dir)?;
-    let _stopped = lock(data_dir)?;
-    let owner = Owner::of(&data_dir.join("identity")).map_err(io_error("read the owner of", data_dir))?;
-    let cluster = identity.cluster.clone();
+    let data_dir = data_dir.to_owned();
+    blocking(move || {
+        let _stopped = lock(&data_dir)?;
+        let healing = Healing::open(&data_dir).map_err(io_error("open the quarantine in", &data_dir))?;
+        let owned = ["identity", "wal"].map(|name| data_dir.join(name)).into_iter().find(|path| path.exists());
+        let owner = Owner::of(owned.as_ref().unwrap_or(&data_dir)).map_err(io_error("read the owner of", &data_dir))?;
+        let recovered = recover(&data_dir, plan, &healing);
+        recovered.and(owner.take(&data_dir).map_err(io_error("give the new files to the owner of", &data_dir)))
+    })
+    .await
+}
+
+fn recover(data_dir: &Path, mut plan: Plan, healing: &Healing) -> Result<(), Error> {
+    let remains = Remains::find(data_dir)?;
+    let mut identity = plan.member(&remains, data_dir)?;
+    remains.take_back(healing)?;
+    if plan.gap.is_some() {
+        layout::catch_up(&mut plan.export.state, data_dir, &remains.replicas()?)?;
+    }
     let (export, at) = plan.become_sole(identity.node_id, crate::host::clock::unix_ns())?;
-    let healing = Healing::open(data_dir).map_err(io_error("open the quarantine in", data_dir))?;
-    let (dir, new) = (data_dir.join("meta"), data_dir.join("meta.recovered"));
-    if new.exists() {
-        fs::remove_dir_all(&new).map_err(io_error("remove", &new))?;
+    let (dir, new) = (data_dir.join("meta"), data_dir.join(RECOVERED_DIR));
+    // After an interrupted recovery, the export beside this log may be the only one.
+    let log = new.join("log");
+    if log.exists() {
+        fs::remove_dir_all(&log).map_err(io_error("remove", &log))?;
     }
     fs::create_dir_all(&new).map_err(io_error("create", &new))?;
     write_export(&new, &export).map_err(io_error("write the metadata in", &new))?;
-    let (log_dir, replica) = (new.join("log"), ReplicaId(at.leader));
-    let made = tokio::task::spawn_blocking(move || create_store(&log_dir, &cluster, replica, at)).await;
-    made.map_err(|_| Error::Panicked { what: "the metadata" })?.map_err(RecoverError::Store)?;
-    let found = Found {
+    create_store(&log, &identity.cluster, ReplicaId(at.leader), at).map_err(RecoverError::Store)?;
+    let id = healing.found(Found {
         kind: Kind::Metadata,
         shard: None,
         what: format!("metadata replica {}", identity.meta_replica),
         reason: Reason::MajorityLost,
         detail: "an operator made this copy the only one".into(),
-    };
-    let id = healing.found(found);
+    });
     // The identity last: until then the old store, back in its place, is still this node's.
-    healing.quarantine(id, &dir).map_err(io_error("quarantine", &dir))?;
+    for old in [&dir, &data_dir.join(SPARE_FILE)] {
+        healing.quarantine(id, old).map_err(io_error("quarantine", old))?;
+    }
     fs::rename(&new, &dir).map_err(io_error("rename", &new))?;
-    (identity.meta_replica, identity.meta_opened) = (at.leader, true);
+    (identity.meta_replica, identity.meta_opened) = (at.leader, false);
     identity.save(data_dir)?;
-    healing.update(id, State::Healed, format!("metadata replica {} goes on as the only one", at.leader));
-    owner.take(data_dir).map_err(io_error("give the new files to the owner of", data_dir))
+    let closed = shut_older_releases_out(data_dir, export.state.level.number());
+    closed.map_err(io_error("close to older releases", data_dir))?;
+    for record in healing.records() {
+        if record.kind == Kind::Metadata && record.state == State::Quarantined {
+            healing.update(record.id, State::Healed, format!("metadata replica {} goes on as the only one", at.leader));
+        }
+    }
+    Ok(())
 }
 
 /// Keeps the node of `data_dir` from starting while the returned file is open; fails if the node runs.
-fn lock(data_dir: &Path) -> Result<Option<File>, Error> {
-    // A node locks this file for as long as it runs. Without the file, the node never opened its log.
-    let path = data_dir.join("wal/lock");
-    let file = match File::open(&path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io_error("open", &path)(error)),
-    };
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Err(RecoverError::Running { path: data_dir.display().to_string() }.into()),
-        Err(TryLockError::Error(error)) => Err(io_error("lock", &path)(error)),
+fn lock(data_dir: &Path) -> Result<File, Error> {
+    let dir = File::open(data_dir).map_err(io_error("open", data_dir))?;
+    // Some file systems cannot lock a directory, so the lock of the log counts, too.
+    let log = File::open(data_dir.join("wal/lock")).ok();
+    if log.iter().chain([&dir]).any(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock))) {
+        return Err(RecoverError::Running { path: data_dir.display().to_string() }.into());
     }
-}
-
-fn member(data_dir: &Path) -> Result<Identity, Error> {
-    let identity = Identity::read(data_dir)?;
-    match identity.cluster.is_empty() {
-        true => Err(RecoverError::NoCluster { path: data_dir.display().to_string() }.into()),
-        false => Ok(identity),
-    }
+    Ok(dir)
 }
 
 #[cfg(test)]
@@ -206,7 +228,7 @@ mod tests {
     use trine_raft::{GroupId, Multi, MultiConfig, PeerBook, Storage};
 
     use super::*;
-    use crate::meta::{MetaMachine, NodeRecord, encode};
+    use crate::meta::{Command, MetaMachine, NodeRecord, encode};
 
     fn node(id: u64) -> NodeRecord {
         let s = String::new;

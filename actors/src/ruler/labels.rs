@@ -91,6 +91,7 @@ mod tests {
                     ready: true,
                     disk_full: false,
                     room_from_ms: [0; 3],
+                    rejoin: String::new(),
                     gossip: None,
                     labels,
                 },

@@ -24,6 +24,8 @@ pub struct Troubles {
     pub leaderless: Vec<u32>,
     /// Names of the nodes with a copy of the metadata that do not run, if they are half of these nodes or more.
     pub metadata_missing: Vec<String>,
+    /// The warning about nodes of another cluster that talk to this one.
+    pub second_cluster: Option<String>,
     /// Shards with damaged blocks on this node that are not healed yet, in order.
     pub damaged: Vec<u32>,
     /// Other machines reach the node-to-node port, and nobody has to prove that it is a node.

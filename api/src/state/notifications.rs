@@ -94,6 +94,7 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
             "The cluster's metadata has no majority, so the cluster cannot change: no leader moves, no shard is repaired, no node joins. Start these nodes again: {nodes}."
         ));
     }
+    texts.extend(troubles.second_cluster.clone());
     if troubles.is_disk_full {
         texts.push(
             "The disk of this node is full. The node refuses writes to shards that it leads, and still answers queries.".to_owned(),

@@ -25,7 +25,7 @@ const COPY_TRIES: usize = 40;
 
 impl LoopDisk {
     /// A disk of `bytes` under `dir`, empty and mounted. The image is sparse.
-    pub(crate) fn create(dir: &Path, name: &str, bytes: u64) -> Result<Self> {
+    pub fn create(dir: &Path, name: &str, bytes: u64) -> Result<Self> {
         let (image, mount) = (dir.join(format!("{name}.img")), dir.join(name));
         std::fs::create_dir_all(&mount).map_err(io(format!("create {}", mount.display())))?;
         File::create(&image).and_then(|f| f.set_len(bytes)).map_err(io(format!("create {}", image.display())))?;

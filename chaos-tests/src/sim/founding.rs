@@ -220,6 +220,7 @@ impl World {
             ready: false,
             disk_full: false,
             room_from_ms: [i64::MIN; 3],
+            rejoin: String::new(),
             gossip: Some(address(name)),
             labels: String::new(),
         }

@@ -3,6 +3,7 @@
 #[cfg(debug_assertions)]
 mod healing;
 mod nemesis;
+mod power_cuts;
 mod scenarios;
 mod simulation;
 mod tester;

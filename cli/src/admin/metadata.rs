@@ -10,8 +10,12 @@ use crate::error::{Error, io};
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Stop all nodes first. Afterwards, nodes whose data survived can be started again. Metadata that only the \
-lost nodes had is gone for good."
+    after_help = "Stop all nodes first, and run this on one of them. It keeps the shards, and also reads a quarantine. Start \
+that node first, and then the others. Metadata that only lost nodes had is gone for good.
+
+Examples:
+  trine admin recover-metadata --data-dir /var/lib/trine
+  trine admin recover-metadata --data-dir /var/lib/trine --confirm-cluster ID"
 )]
 pub struct RecoverMetadataFlags {
     /// Data directory of the surviving node. The node must not be running.

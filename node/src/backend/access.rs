@@ -63,9 +63,10 @@ pub(crate) async fn follow(
     ends: Ends,
 ) {
     let note = cluster.config().data_dir.join(NOTE);
-    let asked = api.clone();
+    let (asked, node) = (api.clone(), cluster.clone());
     cluster.tell_access(Arc::new(move || {
-        let weak_points = [weak_points.clone(), ends.warnings()].concat();
+        let founding = node.founding_risk().into_iter().chain(node.second_cluster()).collect();
+        let weak_points = [weak_points.clone(), ends.warnings(), founding].concat();
         serde_json::to_vec(&told(&asked, weak_points)).unwrap_or_default()
     }));
     let is_strict = api.access().starts_closed;

@@ -47,6 +47,11 @@ impl Offline for Files {
         let admin = |e: trine_actors::Error| Error::Admin(chain(&e));
         let plan = read_plan(&flags.data_dir, flags.from.as_deref()).await.map_err(admin)?;
         out::line(&plan)?;
+        if let Some(gap) = plan.gap() {
+            out::line(format_args!(
+                "warning: later changes of rules, tokens, settings and views would be lost, because {gap}"
+            ))?;
+        }
         let own = match &flags.from {
             Some(_) => read_plan(&flags.data_dir, None).await.ok(),
             None => None,
@@ -61,7 +66,7 @@ impl Offline for Files {
         }
         let Some(confirmed) = &flags.confirm_cluster else {
             return out::line(format_args!(
-                "no changes made. If a majority of the metadata's replicas is lost for good, and all nodes of the cluster are \
+                "no changes made. If a majority of the metadata's replicas is lost or damaged, and all nodes of the cluster are \
                  stopped, run the command again with --confirm-cluster {}",
                 plan.cluster()
             ));
@@ -69,7 +74,7 @@ impl Offline for Files {
         recover_metadata(&flags.data_dir, plan, confirmed).await.map_err(admin)?;
         out::line(format_args!(
             "done: {} now has the only copy of the metadata. Start this node first. Start the other survivors once it is the \
-             metadata leader (see `trine admin status`). Then run `trine admin recover-shard all`. The node's previous \
+             metadata leader (see `trine admin status`). If disks were lost, run `trine admin recover-shard all` last. The node's previous \
              metadata is in its quarantine",
             flags.data_dir.display()
         ))

@@ -54,6 +54,9 @@ const METRICS: &[Metric<Snapshot>] = &[
         "1 for each node that is drained or removed. The cluster does not miss these nodes.",
         |s| s.cluster.meta().drained_names().into_iter().map(|name| reading([name], 1)).collect(),
     ),
+    Metric::gauge("trine_cluster_foreign_nodes", "Live nodes of another cluster that talk to this node.", |s| {
+        s.cluster.foreign_nodes().len() as f64
+    }),
     Metric::gauge("trine_node_start_time_seconds", "Start of the process, in seconds of Unix time.", |s| {
         seconds(s.status.started_unix_ms)
     }),

@@ -1,4 +1,5 @@
 //! The metadata store of a node that does not run: its log read back, and a new store made that goes on from a state.
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
@@ -6,48 +7,61 @@ use bytes::Bytes;
 use openraft::vote::RaftLeaderId;
 
 use super::witness;
-use super::{Identity, entry_key, mark_key, open_database, sync_directory};
+use super::{IDENTITY_KEY, Identity, entry_key, mark_key, open_database, open_unchecked, own, sync_directory};
 use crate::device::Mark;
 use crate::error::Error;
 use crate::ids::{GroupId, NodeId, Position, ReplicaId};
-use crate::machine::{Committed, Payload};
-use crate::record::{decode_entry, decode_vote, encode_membership, encode_position, encode_vote};
-use crate::type_config::{EntryPayload, LeaderId, Vote, from_log_id, to_log_id};
+use crate::machine::Committed;
+use crate::record::{decode_entry, decode_vote, encode_position, encode_vote, invalid};
+use crate::state_machine::committed;
+use crate::type_config::{LeaderId, Vote, to_log_id};
 
 /// A store's log as it is on disk.
 #[derive(Clone, Debug, Default)]
 pub struct StoredLog {
+    /// Cluster and replica that the store names as its owner.
+    pub cluster: String,
+    pub replica: Option<u64>,
     /// The greatest term that the replica has voted in or holds an entry of.
     pub term: u64,
-    /// All entries, known to be committed or not.
+    /// All entries before the first damage, known to be committed or not.
     pub entries: Vec<Committed>,
+    /// The reason if the store may lack acknowledged entries.
+    pub damage: Option<String>,
 }
 
-/// Reads the log of a metadata store that is not open.
-pub fn read_stored_log(dir: &Path, cluster: &str, replica: ReplicaId) -> Result<StoredLog, Error> {
-    super::check_store(dir, cluster, replica)?;
-    let identity = Identity { cluster: cluster.to_owned(), group: GroupId(0), replica };
-    let read = || {
-        let (db, ..) = open_database(dir, &identity)?;
-        let broken = |error: &dyn std::fmt::Display| Error::Broken(format!("{}: {error}", dir.display()));
-        let vote = db.get(mark_key(Mark::Vote)).map_err(|e| broken(&e))?;
-        let vote = vote.map(|v| decode_vote(Bytes::copy_from_slice(&v))).transpose().map_err(|e| broken(&e))?;
-        let mut log = StoredLog { term: vote.map_or(0, |v| v.leader_id.term), entries: Vec::new() };
-        for pair in db.range(entry_key(0)..=entry_key(u64::MAX)) {
-            let (_, value) = pair.map_err(|e| broken(&e))?;
-            let entry = decode_entry(Bytes::copy_from_slice(&value)).map_err(|e| broken(&e))?;
-            let position = from_log_id(&entry.log_id);
-            log.term = log.term.max(position.term);
-            let payload = match entry.payload {
-                EntryPayload::Blank => Payload::Blank,
-                EntryPayload::Normal(command) => Payload::Normal(command.0),
-                EntryPayload::Membership(membership) => Payload::Membership(encode_membership(&membership)),
-            };
-            log.entries.push(Committed { position, payload });
-        }
-        Ok(log)
+/// Reads as much as it can of a metadata store that is not open.
+pub fn read_stored_log(dir: &Path) -> Result<StoredLog, Error> {
+    super::access::check(dir)?;
+    let mut log = StoredLog::default();
+    if !dir.join("db").exists() {
+        return Ok(StoredLog { damage: Some("the log is missing".to_owned()), ..log });
+    }
+    let owner = own(dir)?;
+    let read = catch_unwind(AssertUnwindSafe(|| read_into(dir, &mut log)));
+    drop(owner);
+    log.damage = match read {
+        Ok(Ok(replica)) => super::check_store(dir, &log.cluster, replica).err().map(|error| error.to_string()),
+        Ok(Err(error)) => Some(format!("the log is damaged: {error}")),
+        Err(_) => Some("the log is damaged: sled panicked".to_owned()),
     };
-    catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| Err(Error::Broken("sled panicked".to_owned())))
+    Ok(log)
+}
+
+fn read_into(dir: &Path, log: &mut StoredLog) -> io::Result<ReplicaId> {
+    let db = open_unchecked(dir)?;
+    let identity = db.get(IDENTITY_KEY)?.and_then(|bytes| Identity::decode(&bytes));
+    let identity = identity.ok_or_else(|| io::Error::other("the log has no identity"))?;
+    (log.cluster, log.replica) = (identity.cluster, Some(identity.replica.0));
+    for pair in db.range(entry_key(0)..=entry_key(u64::MAX)) {
+        let entry = committed(&decode_entry(Bytes::copy_from_slice(&pair?.1)).map_err(invalid)?);
+        log.term = log.term.max(entry.position.term);
+        log.entries.push(entry);
+    }
+    if let Some(vote) = db.get(mark_key(Mark::Vote))? {
+        log.term = log.term.max(decode_vote(Bytes::copy_from_slice(&vote)).map_err(invalid)?.leader_id.term);
+    }
+    Ok(identity.replica)
 }
 
 /// Makes the store of a replica that begins at `at`: its log is purged up to there, and it has voted for itself in that term.

@@ -6,26 +6,31 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
+use super::FOUNDER_META_REPLICA;
+use super::joining::{Complaints, RETRY_EVERY, ask_standing, ask_to_join, become_member, put_metadata_away};
 use super::metadata::open_meta;
-use super::{FOUNDER_META_REPLICA, own_record};
+use super::repair::{Living, renew_metadata, repair};
 use crate::cluster::founding::{Move, Sight, next_move};
 use crate::cluster::listen::Listener;
 use crate::cluster::membership::Standing;
+use crate::cluster::preflight::Damage;
 use crate::cluster::releases;
 use crate::cluster::services::Services;
 use crate::context::NodeContext;
 use crate::discovery::{self, Seeds};
 use crate::error::{Error, chain, io_error};
-use crate::gossip::Peer;
+use crate::gossip::{Peer, Peers};
 use crate::host::healing::{Found, Kind, Reason};
 use crate::host::identity::Identity;
 use crate::meta::NodeRecord;
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 
-/// Time limit for a member's answer to a node that wants to join.
-const JOIN_PATIENCE: Duration = Duration::from_secs(5);
-/// The same trouble is told again after this long.
-const TELL_AGAIN: Duration = Duration::from_secs(30);
+/// Time for which a node listens before it founds a cluster alone. Members greet a missing node four times a second.
+const LISTEN_MIN: Duration = Duration::from_secs(1);
+/// The same once another node has talked to it.
+const LISTEN_MAX: Duration = Duration::from_secs(10);
+/// Time in which the running nodes elect a leader of the metadata, if they can.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time without a new or lost peer after which a node has heard of all that run.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
 
@@ -34,11 +39,16 @@ pub(super) async fn enter_cluster(
     context: &Arc<NodeContext>,
     services: &Arc<Services>,
     listener: Listener,
+    damage: Option<&Damage>,
 ) -> Result<(), Error> {
     let identity = context.identity.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let found = discovery::start(context);
-    let identity = if identity.cluster.is_empty() {
-        find_cluster(context, &identity.rejoin, found).await?
+    let identity = if let Some(damage) = damage {
+        repair(context, damage).await
+    } else if identity.cluster.is_empty() {
+        find_cluster(context, identity, found).await?
+    } else if let Some(renewed) = yield_recovery(context, &identity, &found).await? {
+        renewed
     } else {
         match refuse_the_past(context, &found).await? {
             Standing::Member => identity,
@@ -46,6 +56,47 @@ pub(super) async fn enter_cluster(
         }
     };
     open_meta(context, services, &identity, listener).await
+}
+
+/// At the first start after a recovery, gives the recovered metadata up if another node leads. An operator may have run the
+/// command on each node, or beside a sound majority. Two leaders would be two clusters on the same shards.
+async fn yield_recovery(context: &NodeContext, identity: &Identity, seeds: &Seeds) -> Result<Option<Identity>, Error> {
+    if identity.meta_opened {
+        return Ok(None);
+    }
+    let dir = context.config.data_dir.join("meta");
+    let export = crate::meta::read_export(&dir).map_err(io_error("read the metadata in", &dir))?;
+    if export.is_none_or(|export| export.state.meta.founder != identity.meta_replica) {
+        return Ok(None);
+    }
+    let (began, mut complaints) = (Instant::now(), Complaints::default());
+    first_peers(context, seeds, began).await;
+    loop {
+        if let Some(Living { leader, .. }) = Living::find(context, &identity.cluster).await {
+            let record = note_superseded(context, identity, format!("{} leads the metadata already", leader.node.name));
+            match renew_metadata(context, &leader, record).await.map_err(|error| chain(&error)) {
+                Ok(identity) => return Ok(Some(identity)),
+                Err(error) if complaints.is_due(&error) => {
+                    warn!(error, "this node got no new copy of the metadata yet, retrying")
+                }
+                Err(_) => {}
+            }
+        } else {
+            let mut members = context.live();
+            members.retain(|id, peer| peer.cluster == identity.cluster && *id != identity.node_id);
+            // The lowest id goes first.
+            let turn = members.keys().next().map_or(0, |lowest| 1 + u32::from(*lowest < identity.node_id));
+            if began.elapsed() >= ELECTION_TIMEOUT * turn {
+                return Ok(None);
+            }
+        }
+        tokio::time::sleep(RETRY_EVERY).await;
+    }
+}
+
+fn note_superseded(context: &NodeContext, identity: &Identity, detail: String) -> u64 {
+    let what = format!("metadata replica {}", identity.meta_replica);
+    context.healing.found(Found { kind: Kind::Metadata, shard: None, what, reason: Reason::Superseded, detail })
 }
 
 /// Ends the process if the cluster has replaced or removed this node, before anything it has takes part in anything.
@@ -112,10 +163,7 @@ async fn hand_over_former(context: &NodeContext, mut members: Vec<NodeRecord>) {
 /// Puts this node's copy of the metadata away, which the cluster has gone on without, and asks for a new one. Its
 /// shards' replicas are what they were.
 async fn join_anew(context: &Arc<NodeContext>, identity: &Identity) -> Result<Identity, Error> {
-    let (kind, what) = (Kind::Metadata, format!("metadata replica {}", identity.meta_replica));
-    let detail = "the metadata was recovered without this copy".to_owned();
-    let id = context.healing.found(Found { kind, shard: None, what, reason: Reason::Superseded, detail });
-    let dir = context.config.data_dir.join("meta");
+    let record = note_superseded(context, identity, "the metadata was recovered without this copy".to_owned());
     loop {
         let peers = context.live();
         let member = peers.values().find(|p| p.cluster == identity.cluster && p.node.id != identity.node_id);
@@ -125,22 +173,22 @@ async fn join_anew(context: &Arc<NodeContext>, identity: &Identity) -> Result<Id
         };
         match reply {
             Ok(reply) => {
-                context.healing.quarantine(id, &dir).map_err(io_error("quarantine", &dir))?;
-                return become_member(context, &reply.cluster, reply.meta_replica);
+                put_metadata_away(context, record)?;
+                return become_member(context, &reply);
             }
             Err(error) => warn!(error = chain(&error), "this node got no new copy of the metadata yet, retrying"),
         }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        tokio::time::sleep(RETRY_EVERY).await;
     }
 }
 
 /// Waits until a peer takes this node in, or until it is this node's turn to create a cluster.
-async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds) -> Result<Identity, Error> {
+async fn find_cluster(context: &Arc<NodeContext>, mut identity: Identity, mut found: Seeds) -> Result<Identity, Error> {
     let gossip = context.gossip.get().ok_or(Error::Unseen)?;
     let mut live = gossip.live();
     // Nobody is known to have no cluster before all entries were looked up.
     drop(found.wait_for(Option::is_some).await);
-    let mut told: Option<(String, Instant)> = None;
+    let (began, mut complaints) = (Instant::now(), Complaints::default());
     let mut seen_outside = BTreeSet::new();
     let (mut same_ids, mut same_since) = (Vec::new(), Instant::now());
     loop {
@@ -154,7 +202,7 @@ async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds
         let sight = Sight {
             me: context.node_id(),
             peers: &peers,
-            rejoin,
+            rejoin: &identity.rejoin,
             expect: context.config.bootstrap_expect,
             own: peers.get(&context.node_id()).and_then(|p| p.gossip).unwrap_or(context.config.gossip_listen),
             seeds: &seeds,
@@ -167,60 +215,59 @@ async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds
                 Ok(identity) => return Ok(identity),
                 Err(error) => Some(chain(&error)),
             },
-            Move::Found => return create(context),
+            Move::Found => match former_cluster(context, &identity, &peers, began.elapsed()).await {
+                Former::Absent => return create(context),
+                Former::Unknown => None,
+                Former::Found(cluster) => {
+                    identity.rejoin = cluster;
+                    None
+                }
+            },
             Move::Wait(reason) => reason,
         };
-        if let Some(trouble) = trouble {
-            // Once, and then now and again: it may take as long as the operator does.
-            if told.as_ref().is_none_or(|(last, at)| *last != trouble || at.elapsed() > TELL_AGAIN) {
-                warn!(reason = trouble, "not in a cluster yet, retrying");
-                told = Some((trouble, Instant::now()));
-            }
+        if let Some(trouble) = trouble.filter(|trouble| complaints.is_due(trouble)) {
+            warn!(reason = trouble, "not in a cluster yet, retrying");
         }
         // Peers change, or a join that failed is tried again.
-        drop(tokio::time::timeout(Duration::from_millis(500), live.changed()).await);
+        drop(tokio::time::timeout(RETRY_EVERY, live.changed()).await);
         if *context.stopping.borrow() {
             return Err(Error::Stopping);
         }
     }
 }
 
+/// The cluster that an empty node belonged to before it lost its disk.
+enum Former {
+    Absent,
+    Unknown,
+    Found(String),
+}
+
+/// Looks for a cluster that talks to this node's address and has a member with its name.
+async fn former_cluster(context: &NodeContext, identity: &Identity, peers: &Peers, listened: Duration) -> Former {
+    let has_company = context.gossip.get().is_some_and(|gossip| gossip.has_company());
+    let mut is_unknown = peers.len() == 1 && (listened < LISTEN_MIN || has_company);
+    for member in peers.values().filter(|peer| !peer.cluster.is_empty()) {
+        match ask_standing(context, member, identity).await {
+            Ok(standing) if standing.has_name => return Former::Found(member.cluster.clone()),
+            Ok(_) => {}
+            Err(_) => is_unknown = true,
+        }
+    }
+    if is_unknown && listened < LISTEN_MAX { Former::Unknown } else { Former::Absent }
+}
+
 async fn join(context: &Arc<NodeContext>, member: &Peer) -> Result<Identity, Error> {
     releases::check_before_joining(context, &member.cluster);
     let reply = ask_to_join(context, member).await?;
-    let identity = become_member(context, &reply.cluster, reply.meta_replica)?;
+    let identity = become_member(context, &reply)?;
     info!(cluster = identity.cluster, via = member.node.name, "joining a cluster");
     Ok(identity)
-}
-
-async fn ask_to_join(context: &NodeContext, member: &Peer) -> Result<proto::JoinReply, Error> {
-    let own = own_record(context)?;
-    let refused = |source| Error::NotTakenIn { member: member.node.name.clone(), source };
-    let own_gossip = context.live().get(&context.node_id()).and_then(|own| own.gossip);
-    let mut client = context.peers.connect(&member.address(own_gossip)).map_err(refused)?;
-    let request = proto::JoinRequest { cluster: member.cluster.clone(), node: Some(own.into()) };
-    let reply = answer(JOIN_PATIENCE, client.join(request)).await.map_err(refused)?;
-    for node in reply.members.iter().cloned() {
-        context.remember(&node.into());
-    }
-    Ok(reply)
 }
 
 fn create(context: &NodeContext) -> Result<Identity, Error> {
     releases::check_before_joining(context, "");
     let cluster = format!("{:032x}", rand::random::<u128>());
-    let identity = become_member(context, &cluster, FOUNDER_META_REPLICA)?;
     info!(cluster, "creating a cluster");
-    Ok(identity)
-}
-
-/// Writes down which cluster this node belongs to before it takes part.
-fn become_member(context: &NodeContext, cluster: &str, meta_replica: u64) -> Result<Identity, Error> {
-    let mut identity = context.identity.lock().unwrap_or_else(PoisonError::into_inner);
-    identity.cluster = cluster.to_owned();
-    identity.meta_replica = meta_replica;
-    identity.meta_opened = false;
-    identity.rejoin.clear();
-    identity.save(&context.config.data_dir)?;
-    Ok(identity.clone())
+    become_member(context, &proto::JoinReply { cluster, meta_replica: FOUNDER_META_REPLICA, ..Default::default() })
 }

@@ -13,7 +13,7 @@ use crate::cluster::{first_voters, listen};
 use crate::context::{MetaGroup, NodeContext};
 use crate::error::{Error, io_error};
 use crate::host::identity::Identity;
-use crate::host::level::{Level, number_of, shut_first_release_out};
+use crate::host::level::{Level, number_of, shut_older_releases_out};
 use crate::meta::{Command, MetaMachine, MetaState};
 use crate::settings;
 
@@ -145,6 +145,6 @@ async fn found(
 fn founding_level(context: &NodeContext) -> Level {
     let numbers = context.live().into_values().map(|peer| number_of(&peer.node.version));
     let lowest = numbers.min().and_then(Level::new).unwrap_or_default();
-    let is_prepared = lowest > Level::FIRST && shut_first_release_out(&context.config.data_dir).is_ok();
+    let is_prepared = shut_older_releases_out(&context.config.data_dir, lowest.number()).is_ok();
     if is_prepared { lowest } else { Level::FIRST }
 }

@@ -91,6 +91,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(watches::watch_node(context.clone(), log.clone(), log_pressure)),
         tokio::spawn(watches::watch_membership(context.clone())),
         tokio::spawn(watches::purge_metadata_log(context.clone())),
+        tokio::spawn(watches::keep_spare_export(context.clone())),
         tokio::spawn(leave::lead_nothing_when_asked(context.clone())),
         tokio::spawn(leave::return_permits(context.clone())),
         tokio::spawn(scale_in::watch(context.clone())),

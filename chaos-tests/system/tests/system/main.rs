@@ -14,6 +14,7 @@ mod edges;
 mod explain;
 mod harness;
 mod host_names;
+mod last_copy;
 mod logqltest;
 mod moving;
 mod one_answer;

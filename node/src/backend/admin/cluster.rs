@@ -38,7 +38,12 @@ impl ClusterAdmin for ClusterBackend {
             replicas: self.cluster.replication_factor() as u32,
             metadata_leader: leader_of(META_SHARD).map(|(name, _)| name.to_owned()),
             shards_without_leader: meta.shards.keys().copied().filter(|s| leader_of(*s).is_none()).collect(),
-            warnings: warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect(),
+            warnings: warnings
+                .into_iter()
+                .filter(|(applies, _)| *applies)
+                .map(|(_, text)| text.to_owned())
+                .chain(self.cluster.second_cluster())
+                .collect(),
         }
     }
 

@@ -31,6 +31,11 @@ impl Kept {
         Self::find("compat/cb88b90", Level::SECOND)
     }
 
+    /// Release 0.3.0.
+    pub(crate) fn of_third_release() -> Option<Self> {
+        Self::find("compat/bf3cd5f", Level::THIRD)
+    }
+
     fn find(path: &str, level: Level) -> Option<Self> {
         let folder = trine_samples::outside(path, "left out the data of an earlier release")?;
         for program in ["zstd", "curl", "python3"] {
@@ -153,11 +158,11 @@ impl Nodes {
         said_by(Command::new(binary).args(line.split(' ')).env("TRINE_URL", &self.urls[0]))
     }
 
-    pub(super) fn program(&mut self, node: usize) -> &mut Program {
+    pub(crate) fn program(&mut self, node: usize) -> &mut Program {
         &mut self.programs[node - 1]
     }
 
-    pub(super) fn data_dir(&self, node: usize) -> &Path {
+    pub(crate) fn data_dir(&self, node: usize) -> &Path {
         &self.commands[node - 1].data_dir
     }
 
@@ -216,7 +221,7 @@ impl Nodes {
     }
 
     /// Seals every head.
-    pub(super) async fn flush(&self) {
+    pub(crate) async fn flush(&self) {
         self.http(1).post("/admin/v1/flush", &[], Vec::new()).await.success().unwrap();
     }
 
@@ -225,7 +230,7 @@ impl Nodes {
     }
 
     /// Raises the cluster to today's level through a node.
-    pub(super) async fn finalize(&self, node: usize) {
+    pub(crate) async fn finalize(&self, node: usize) {
         // A node announces its release a moment after its start.
         until("the end of the upgrade", TIMEOUT, || async { self.try_finalize(node).await.success() }).await;
         self.wait_level(Level::NEWEST).await;
