@@ -137,8 +137,8 @@ fn of_lines(log: &LogExpr) -> Selector {
 
 fn of_level(filter: &LabelFilter) -> Vec<Matcher> {
     match filter {
-        LabelFilter::And(a, b) => [of_level(a), of_level(b)].concat(),
-        LabelFilter::Or(a, b) => either(&of_level(a), &of_level(b)),
+        LabelFilter::And(terms) => terms.iter().flat_map(of_level).collect(),
+        LabelFilter::Or(terms) => either(&terms.iter().map(of_level).collect::<Vec<_>>()),
         LabelFilter::Match(matcher) if matcher.name == IGNORE_USAGE => vec![matcher.clone()],
         // An empty pattern keeps all lines here, unlike in a selector.
         LabelFilter::Match(matcher)
@@ -150,11 +150,14 @@ fn of_level(filter: &LabelFilter) -> Vec<Matcher> {
     }
 }
 
-/// Returns matchers that hold wherever one of two lists does.
-fn either(a: &[Matcher], b: &[Matcher]) -> Vec<Matcher> {
+/// Returns matchers that hold wherever one of the lists does.
+fn either(sides: &[Vec<Matcher>]) -> Vec<Matcher> {
     fn values<'a>(side: &'a [Matcher], name: &str) -> Option<Vec<&'a str>> {
         side.iter().filter(|matcher| matcher.name == name).find_map(Matcher::literal_set)
     }
-    let both = |name: &str| Some(Matcher::any_of(name, [values(a, name)?, values(b, name)?].concat()));
-    [SERVICE, SPAN_NAME, LEVEL].into_iter().filter_map(both).collect()
+    let of_all = |name: &str| {
+        let lists: Option<Vec<_>> = sides.iter().map(|side| values(side, name)).collect();
+        Some(Matcher::any_of(name, lists?.concat()))
+    };
+    [SERVICE, SPAN_NAME, LEVEL].into_iter().filter_map(of_all).collect()
 }

@@ -201,7 +201,10 @@ fn anchor_metric(metric: &mut MetricExpr) {
     match metric {
         MetricExpr::Range(range) => anchor_stages(&mut range.log.stages),
         MetricExpr::Aggregate { expr, .. } | MetricExpr::LabelReplace { expr, .. } => anchor_metric(expr),
-        MetricExpr::Binary(binary) => [&mut binary.lhs, &mut binary.rhs].into_iter().for_each(anchor_metric),
+        MetricExpr::Binary(binary) => {
+            anchor_metric(&mut binary.first);
+            binary.operations.iter_mut().for_each(|operation| anchor_metric(&mut operation.rhs));
+        }
         MetricExpr::Literal(_) | MetricExpr::Vector(_) => {}
     }
 }
@@ -216,10 +219,7 @@ fn anchor_stages(stages: &mut [Stage]) {
 
 fn anchor_filter(filter: &mut LabelFilter) {
     match filter {
-        LabelFilter::And(left, right) | LabelFilter::Or(left, right) => {
-            anchor_filter(left);
-            anchor_filter(right);
-        }
+        LabelFilter::And(terms) | LabelFilter::Or(terms) => terms.iter_mut().for_each(anchor_filter),
         LabelFilter::Match(matcher)
             if matches!(matcher.op, MatchOp::Regex | MatchOp::NotRegex) && !matcher.value.is_empty() =>
         {

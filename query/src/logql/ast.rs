@@ -1,4 +1,6 @@
-//! The syntax tree of LogQL. `Display` prints one line that parses back to the same tree.
+//! The syntax tree of LogQL. `Display` prints one line that parses back to the same query.
+//!
+//! Chains of operators are lists. So only nesting, which the parser bounds, makes a tree deep.
 use std::sync::Arc;
 
 use trine_store::index::Matcher;
@@ -34,12 +36,35 @@ impl MetricExpr {
             match next {
                 Self::Range(range) => found.push(range),
                 Self::Aggregate { expr, .. } | Self::LabelReplace { expr, .. } => left.push(expr),
-                Self::Binary(binary) => left.extend([&binary.rhs, &binary.lhs]),
+                Self::Binary(binary) => left.extend(binary.operands().rev()),
                 Self::Literal(_) | Self::Vector(_) => {}
             }
         }
         found
     }
+
+    /// Depth of the tree if each operator has only two operands. Filters do not count.
+    pub(crate) fn depth_in_pairs(&self) -> usize {
+        match self {
+            Self::Aggregate { expr, .. } | Self::LabelReplace { expr, .. } => 1 + expr.depth_in_pairs(),
+            Self::Binary(binary) => depth_of_chain(binary.operands().map(Self::depth_in_pairs)),
+            Self::Range(_) | Self::Literal(_) | Self::Vector(_) => 0,
+        }
+    }
+}
+
+impl LabelFilter {
+    /// Depth of the tree if each operator has only two operands.
+    pub(crate) fn depth_in_pairs(&self) -> usize {
+        match self {
+            Self::And(terms) | Self::Or(terms) => depth_of_chain(terms.iter().map(Self::depth_in_pairs)),
+            _ => 0,
+        }
+    }
+}
+
+fn depth_of_chain(operands: impl Iterator<Item = usize>) -> usize {
+    operands.reduce(|left, right| 1 + left.max(right)).unwrap_or(0)
 }
 
 /// A stream selector and what happens to its lines.
@@ -154,10 +179,11 @@ impl Compare {
     }
 }
 
+/// A test of labels. `And` and `Or` have at least two terms.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LabelFilter {
-    And(Box<LabelFilter>, Box<LabelFilter>),
-    Or(Box<LabelFilter>, Box<LabelFilter>),
+    And(Vec<LabelFilter>),
+    Or(Vec<LabelFilter>),
     Match(Matcher),
     Number { label: String, op: Compare, value: f64 },
     Duration { label: String, op: Compare, ns: i64 },
@@ -319,13 +345,27 @@ named!(
     }
 );
 
+/// A chain of binary operations, which apply from left to right.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BinaryExpr {
+    pub first: MetricExpr,
+    /// At least one. None binds tighter than the one before it, so the chain needs no parentheses.
+    pub operations: Vec<Operation>,
+}
+
+impl BinaryExpr {
+    pub fn operands(&self) -> impl DoubleEndedIterator<Item = &MetricExpr> {
+        std::iter::once(&self.first).chain(self.operations.iter().map(|operation| &operation.rhs))
+    }
+}
+
+/// A binary operator with its right operand.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Operation {
     pub op: BinaryOp,
     /// `bool`: comparisons give 0 or 1 instead of filtering.
     pub return_bool: bool,
     pub matching: Option<Matching>,
-    pub lhs: MetricExpr,
     pub rhs: MetricExpr,
 }
 

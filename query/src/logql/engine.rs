@@ -112,10 +112,10 @@ fn is_ordered(expr: &MetricExpr) -> bool {
     use super::ast::AggregateOp::{ApproxTopK, BottomK, Sort, SortDesc, TopK};
     match expr {
         MetricExpr::Aggregate { op, .. } => matches!(op, TopK | ApproxTopK | BottomK | Sort | SortDesc),
-        MetricExpr::Binary(b) => match (&b.lhs, &b.rhs) {
-            (MetricExpr::Literal(_), other) | (other, MetricExpr::Literal(_)) => is_ordered(other),
-            _ => false,
-        },
+        MetricExpr::Binary(b) => {
+            let mut vectors = b.operands().filter(|operand| !matches!(operand, MetricExpr::Literal(_)));
+            vectors.next().is_some_and(is_ordered) && vectors.next().is_none()
+        }
         MetricExpr::LabelReplace { expr, .. } => is_ordered(expr),
         MetricExpr::Range(_) | MetricExpr::Literal(_) | MetricExpr::Vector(_) => false,
     }
@@ -125,7 +125,7 @@ fn is_ordered(expr: &MetricExpr) -> bool {
 fn approximates(expr: &MetricExpr) -> bool {
     match expr {
         MetricExpr::Aggregate { op, expr, .. } => *op == super::ast::AggregateOp::ApproxTopK || approximates(expr),
-        MetricExpr::Binary(b) => approximates(&b.lhs) || approximates(&b.rhs),
+        MetricExpr::Binary(b) => b.operands().any(approximates),
         MetricExpr::LabelReplace { expr, .. } => approximates(expr),
         MetricExpr::Range(_) | MetricExpr::Literal(_) | MetricExpr::Vector(_) => false,
     }

@@ -85,7 +85,7 @@ impl RangeExpr {
 impl LabelFilter {
     fn add_filters(&self, found: &mut Vec<Filter>) -> Result<()> {
         match self {
-            Self::And(a, b) | Self::Or(a, b) => [a, b].into_iter().try_for_each(|side| side.add_filters(found)),
+            Self::And(terms) | Self::Or(terms) => terms.iter().try_for_each(|term| term.add_filters(found)),
             Self::Match(matcher) | Self::In(InSet { written: matcher, .. }) => match Filter::of_matcher(matcher)? {
                 Some(filter) => filter.line_labels(&filter.outer).map(|_| found.push(filter)),
                 None => Ok(()),
@@ -102,7 +102,7 @@ impl LabelFilter {
     fn bind(&mut self, sets: &Sets) -> Result<()> {
         match self {
             _ if sets.is_empty() => {}
-            Self::And(a, b) | Self::Or(a, b) => [a, b].into_iter().try_for_each(|side| side.bind(sets))?,
+            Self::And(terms) | Self::Or(terms) => terms.iter_mut().try_for_each(|term| term.bind(sets))?,
             Self::Match(matcher) => {
                 if let Some(filter) = Filter::of_matcher(matcher)? {
                     let labels = filter.line_labels(&filter.outer)?;

@@ -10,17 +10,20 @@ use trine_store::index::Matcher;
 
 use self::cursor::Cursor;
 use super::QUERY_BYTES_MAX;
-use super::ast::{Expr, LogExpr, MetricExpr};
+use super::ast::{Expr, LogExpr};
 use super::lexer::{Token, lex};
 use crate::error::{Error, Result};
 use crate::go::regex::portable;
+
+/// Deepest nesting of parentheses and calls.
+pub(super) const DEPTH_MAX: usize = 100;
 
 /// Parses and checks a query.
 pub fn parse(query: &str) -> Result<Expr> {
     let expr = parse_text(query, false)?;
     match &expr {
         Expr::Log(log) => check_selector(&log.matchers)?,
-        Expr::Metric(metric) => check_selectors(metric)?,
+        Expr::Metric(metric) => metric.ranges().iter().try_for_each(|range| check_selector(&range.log.matchers))?,
     }
     Ok(expr)
 }
@@ -77,18 +80,6 @@ fn parse_text(query: &str, between_nodes: bool) -> Result<Expr> {
 /// An error that is not about a place in the text.
 fn meaning(message: &str) -> Error {
     Error::Parse { message: format!("parse error : {message}") }
-}
-
-fn check_selectors(expr: &MetricExpr) -> Result<()> {
-    match expr {
-        MetricExpr::Range(range) => check_selector(&range.log.matchers),
-        MetricExpr::Aggregate { expr, .. } | MetricExpr::LabelReplace { expr, .. } => check_selectors(expr),
-        MetricExpr::Binary(binary) => {
-            check_selectors(&binary.lhs)?;
-            check_selectors(&binary.rhs)
-        }
-        MetricExpr::Literal(_) | MetricExpr::Vector(_) => Ok(()),
-    }
 }
 
 fn check_selector(matchers: &[Matcher]) -> Result<()> {

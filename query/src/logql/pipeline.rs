@@ -351,10 +351,7 @@ fn referenced_names(stages: &[Stage], steps: &mut [Step], mut line: bool, names:
 /// Adds the labels that a filter reads.
 pub(super) fn filter_names(filter: &LabelFilter, names: &mut BTreeSet<String>) {
     match filter {
-        LabelFilter::And(a, b) | LabelFilter::Or(a, b) => {
-            filter_names(a, names);
-            filter_names(b, names);
-        }
+        LabelFilter::And(terms) | LabelFilter::Or(terms) => terms.iter().for_each(|term| filter_names(term, names)),
         // Such a filter keeps all entries or none.
         LabelFilter::Match(matcher)
             if matcher.value.is_empty() && matches!(matcher.op, MatchOp::Regex | MatchOp::NotRegex) => {}

@@ -1,13 +1,14 @@
-//! Prints the syntax tree: `Display` on one line that parses back to the same tree, [`pretty`] indented.
+//! Prints the syntax tree: `Display` on one line that parses back to the same query, [`pretty`] indented.
 use std::fmt::{self, Display, Formatter};
 
 use trine_store::go_string::quote;
 use trine_store::index::Matcher;
 
 use super::ast::{
-    BinaryExpr, Expr, Extraction, Grouping, LabelFilter, LabelFormat, LabelPick, LineFilter, LineTerm, LogExpr,
-    Matching, MetricExpr, RangeExpr, Stage, Unwrap,
+    Expr, Extraction, Grouping, LabelFilter, LabelFormat, LabelPick, LineFilter, LineTerm, LogExpr, Matching,
+    MetricExpr, Operation, RangeExpr, Stage, Unwrap,
 };
+use super::parser::DEPTH_MAX;
 use super::units::format_duration;
 
 /// Longest expression that stays on one line, in characters.
@@ -55,9 +56,11 @@ fn pretty_metric(expr: &MetricExpr, level: usize) -> String {
             let k = k.map_or_else(String::new, |k| format!("{}{k},\n", indent(level + 1)));
             format!("{head}{k}{}\n{pad})", pretty_metric(expr, level + 1))
         }
-        MetricExpr::Binary(b) => {
-            format!("{}\n{pad}{}\n{}", pretty_operand(&b.lhs, level), operator(b), pretty_operand(&b.rhs, level))
+        MetricExpr::Binary(b) if is_long(expr) => {
+            let rest: Vec<_> = b.operations.iter().map(|operation| pretty_operation(operation, level)).collect();
+            pretty_operand(&b.first, level) + &rest.concat()
         }
+        MetricExpr::Binary(b) => pretty_pairs(&b.first, &b.operations, level),
         MetricExpr::LabelReplace { expr, dst, replacement, src, regex } => {
             let inner = indent(level + 1);
             let texts: Vec<_> = [dst, replacement, src, regex].map(|t| format!("{inner}{}", quote(t))).into();
@@ -67,12 +70,44 @@ fn pretty_metric(expr: &MetricExpr, level: usize) -> String {
     }
 }
 
+/// Whether parentheses around each operation would nest deeper than the parser allows.
+fn is_long(expr: &MetricExpr) -> bool {
+    expr.depth_in_pairs() >= DEPTH_MAX
+}
+
+/// A chain with parentheses around each operation.
+struct Pairs<'a>(&'a MetricExpr, &'a [Operation]);
+
+impl Display for Pairs<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", "(".repeat(self.1.len()), self.0)?;
+        self.1.iter().try_for_each(|operation| write!(f, " {} {})", operator(operation), operation.rhs))
+    }
+}
+
+fn pretty_pairs(first: &MetricExpr, operations: &[Operation], level: usize) -> String {
+    let line = Pairs(first, operations).to_string();
+    match operations.split_last().filter(|_| !fits(&line)) {
+        None => format!("{}{line}", indent(level)),
+        Some((last, [])) => pretty_operand(first, level) + &pretty_operation(last, level),
+        Some((last, before)) => {
+            in_parentheses(&pretty_pairs(first, before, level + 2), level + 1) + &pretty_operation(last, level)
+        }
+    }
+}
+
+fn pretty_operation(operation: &Operation, level: usize) -> String {
+    format!("\n{}{}\n{}", indent(level), operator(operation), pretty_operand(&operation.rhs, level))
+}
+
+fn in_parentheses(lines: &str, level: usize) -> String {
+    format!("{0}(\n{lines}\n{0})", indent(level))
+}
+
 /// An operand of a binary operation: parenthesised when it is one itself.
 fn pretty_operand(expr: &MetricExpr, level: usize) -> String {
     match expr {
-        MetricExpr::Binary(_) => {
-            format!("{0}(\n{1}\n{0})", indent(level + 1), pretty_metric(expr, level + 2))
-        }
+        MetricExpr::Binary(_) => in_parentheses(&pretty_metric(expr, level + 2), level + 1),
         _ => pretty_metric(expr, level + 1),
     }
 }
@@ -193,12 +228,31 @@ impl Display for LineFilter {
     }
 }
 
+/// Joins filters by `word`, with parentheses around each pair. Shards parse this text, and those of 0.3.0 bound
+/// parentheses but abort on a long chain. With `in_halves`, 1,000 terms need only 10 levels.
+fn write_terms(f: &mut Formatter<'_>, terms: &[LabelFilter], word: &str, in_halves: bool) -> fmt::Result {
+    match terms {
+        [] => Ok(()),
+        [LabelFilter::And(terms)] => write_terms(f, terms, "and", in_halves),
+        [LabelFilter::Or(terms)] => write_terms(f, terms, "or", in_halves),
+        [term] => term.fmt(f),
+        _ => {
+            let (left, right) = terms.split_at(if in_halves { terms.len() / 2 } else { terms.len() - 1 });
+            f.write_str("(")?;
+            write_terms(f, left, word, in_halves)?;
+            write!(f, " {word} ")?;
+            write_terms(f, right, word, in_halves)?;
+            f.write_str(")")
+        }
+    }
+}
+
 impl Display for LabelFilter {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            // Parentheses everywhere keep the tree's shape.
-            Self::And(a, b) => write!(f, "({a} and {b})"),
-            Self::Or(a, b) => write!(f, "({a} or {b})"),
+            Self::And(_) | Self::Or(_) => {
+                write_terms(f, std::slice::from_ref(self), "", self.depth_in_pairs() > DEPTH_MAX)
+            }
             Self::Match(matcher) => Match(matcher).fmt(f),
             Self::In(filter) => Match(&filter.written).fmt(f),
             Self::Number { label, op, value } => write!(f, "{label}{}{value}", op.as_str()),
@@ -292,8 +346,13 @@ impl Display for MetricExpr {
                     None => write!(f, "({expr})"),
                 }
             }
+            Self::Binary(b) if is_long(self) => {
+                write!(f, "({}", b.first)?;
+                b.operations.iter().try_for_each(|next| write!(f, " {} {}", operator(next), next.rhs))?;
+                f.write_str(")")
+            }
             // Parentheses keep the tree's shape; unlike Loki's printer also where precedence would do.
-            Self::Binary(b) => write!(f, "({} {} {})", b.lhs, operator(b), b.rhs),
+            Self::Binary(b) => Pairs(&b.first, &b.operations).fmt(f),
             Self::LabelReplace { expr, dst, replacement, src, regex } => {
                 write!(f, "label_replace({expr}, ")?;
                 list(f, [dst, replacement, src, regex].map(|t| quote(t)))?;
@@ -316,7 +375,7 @@ fn literal(value: f64) -> String {
 }
 
 /// The operator with its modifiers.
-fn operator(b: &BinaryExpr) -> String {
+fn operator(b: &Operation) -> String {
     let mut out = b.op.as_str().to_owned();
     if b.return_bool {
         out.push_str(" bool");

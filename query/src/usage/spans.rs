@@ -45,7 +45,7 @@ fn of_condition(condition: &FieldExpr) -> Vec<Matcher> {
     let FieldExpr::Binary { op, left, right } = condition else { return Vec::new() };
     match (op, &**left, &**right) {
         (BinaryOp::And, ..) => joined(of_condition(left), of_condition(right)),
-        (BinaryOp::Or, ..) => either(&of_condition(left), &of_condition(right)),
+        (BinaryOp::Or, ..) => either(&[of_condition(left), of_condition(right)]),
         (_, FieldExpr::Field(field), FieldExpr::Static(Static::Str(text))) => Vec::from_iter(matcher(field, *op, text)),
         _ => Vec::new(),
     }

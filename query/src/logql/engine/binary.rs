@@ -4,13 +4,13 @@ use std::collections::{HashMap, HashSet};
 use super::metric::Evaluated;
 use super::series::{Collector, Series, Work, project, without_empty};
 use crate::error::{Error, Result};
-use crate::logql::ast::{BinaryExpr, BinaryOp, Group, Matching};
+use crate::logql::ast::{BinaryOp, Group, Matching, Operation};
 use crate::logql::series_labels::SeriesLabels;
 
 /// What a series weighs while it is matched, besides its group's labels.
 const MATCHED_BYTES: u64 = 96;
 
-pub(super) fn binary(expr: &BinaryExpr, lhs: Evaluated, rhs: Evaluated, work: &mut Work) -> Result<Evaluated> {
+pub(super) fn binary(expr: &Operation, lhs: Evaluated, rhs: Evaluated, work: &mut Work) -> Result<Evaluated> {
     Ok(match (lhs, rhs) {
         (Evaluated::Scalar(a), Evaluated::Scalar(b)) => Evaluated::Scalar(expr.op.apply(a, b)),
         (Evaluated::Series(series), Evaluated::Scalar(b)) => Evaluated::Series(with_number(expr, series, |v| (v, b))),
@@ -29,7 +29,7 @@ pub(super) fn binary(expr: &BinaryExpr, lhs: Evaluated, rhs: Evaluated, work: &m
 }
 
 /// The result of the operation on two numbers; a comparison that does not hold gives none, one that holds gives `kept`.
-fn combine(expr: &BinaryExpr, a: f64, b: f64, kept: f64) -> Option<f64> {
+fn combine(expr: &Operation, a: f64, b: f64, kept: f64) -> Option<f64> {
     let value = expr.op.apply(a, b);
     match expr.op {
         BinaryOp::Compare(_) if !expr.return_bool => (value != 0.0).then_some(kept),
@@ -37,7 +37,7 @@ fn combine(expr: &BinaryExpr, a: f64, b: f64, kept: f64) -> Option<f64> {
     }
 }
 
-fn with_number(expr: &BinaryExpr, mut series: Vec<Series>, operands: impl Fn(f64) -> (f64, f64)) -> Vec<Series> {
+fn with_number(expr: &Operation, mut series: Vec<Series>, operands: impl Fn(f64) -> (f64, f64)) -> Vec<Series> {
     for s in &mut series {
         for value in &mut s.values {
             *value = value.and_then(|v| {
@@ -102,7 +102,7 @@ fn set_operation(
 
 /// An arithmetic operation or comparison between two vectors.
 struct Join<'e> {
-    expr: &'e BinaryExpr,
+    expr: &'e Operation,
     matching: &'e Matching,
 }
 

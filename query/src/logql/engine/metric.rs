@@ -1,9 +1,9 @@
-//! Metric queries on the asking node: asks for every range aggregation at once, then evaluates what is above them.
+//! Metric queries on the asking node: asks for the range aggregations, then evaluates what is above them.
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::stream::{self, StreamExt, TryStreamExt};
 use trine_store::index::MatchOp;
 
 use super::aggregate::aggregate;
@@ -23,10 +23,22 @@ use crate::memory::Charge;
 use crate::scatter::{QueryContext, Scatter, filtered};
 use crate::stop::{Stop, off_thread};
 
+/// Range aggregations that a query asks for at a time. A long chain would otherwise overfill the queues of the nodes.
+const LEAVES_AT_ONCE: usize = 16;
+
 #[derive(Clone, Debug)]
 pub(super) enum Evaluated {
     Scalar(f64),
     Series(Vec<Series>),
+}
+
+impl Evaluated {
+    fn weight(&self) -> u64 {
+        match self {
+            Self::Scalar(_) => 0,
+            Self::Series(series) => series.iter().map(Series::weight).sum(),
+        }
+    }
 }
 
 /// Evaluates `expr` at every step of `grid`; the charge is what the result weighs.
@@ -45,13 +57,15 @@ pub(super) async fn evaluate(
         filters.extend(plan.range.filters()?);
     }
     let scatter = &filtered(scatter, ctx, filters, range_ns).await?;
-    let asked = leaves.iter().map(|leaf| ask_leaf(scatter, ctx, leaf, grid));
+    let asked: Vec<_> = leaves.iter().map(|leaf| ask_leaf(scatter, ctx, leaf, grid)).collect();
+    let mut asked = stream::iter(asked).buffered(LEAVES_AT_ONCE);
     let mut account = Account::default();
     let mut answers = Vec::with_capacity(leaves.len());
-    for (states, cost) in try_join_all(asked).await? {
+    while let Some((states, cost)) = asked.try_next().await? {
         answers.push(states);
         account.add(cost);
     }
+    drop(asked);
     let mut answers = leaves.into_iter().zip(answers).collect::<Vec<_>>().into_iter();
     let mut work = Work { held: ctx.memory.open(), stop: Stop::at(ctx.deadline), grid };
     let _waiting = work.stop.on_drop();
@@ -88,10 +102,7 @@ fn plan_leaves(expr: &MetricExpr, out: &mut Vec<Leaf>) -> Result<()> {
     }
     match expr {
         MetricExpr::Aggregate { expr, .. } | MetricExpr::LabelReplace { expr, .. } => plan_leaves(expr, out),
-        MetricExpr::Binary(b) => {
-            plan_leaves(&b.lhs, out)?;
-            plan_leaves(&b.rhs, out)
-        }
+        MetricExpr::Binary(b) => b.operands().try_for_each(|operand| plan_leaves(operand, out)),
         MetricExpr::Range(_) | MetricExpr::Literal(_) | MetricExpr::Vector(_) => Ok(()),
     }
 }
@@ -182,11 +193,7 @@ fn evaluate_above(
     work.stop.check()?;
     let before = work.held.bytes();
     let evaluated = evaluate_one(expr, answers, work)?;
-    let value = match &evaluated {
-        Evaluated::Scalar(_) => 0,
-        Evaluated::Series(series) => series.iter().map(Series::weight).sum(),
-    };
-    work.held.set(before + value)?;
+    work.held.set(before + evaluated.weight())?;
     Ok(evaluated)
 }
 
@@ -205,9 +212,14 @@ fn evaluate_one(
             aggregate(*op, *k, grouping.as_ref(), input, work).map(Evaluated::Series)
         }
         MetricExpr::Binary(b) => {
-            let lhs = evaluate_above(&b.lhs, answers, work)?;
-            let rhs = evaluate_above(&b.rhs, answers, work)?;
-            binary(b, lhs, rhs, work)
+            let before = work.held.bytes();
+            let mut value = evaluate_above(&b.first, answers, work)?;
+            for operation in &b.operations {
+                let rhs = evaluate_above(&operation.rhs, answers, work)?;
+                value = binary(operation, value, rhs, work)?;
+                work.held.set(before + value.weight())?;
+            }
+            Ok(value)
         }
         MetricExpr::LabelReplace { expr, dst, replacement, src, regex } => {
             let input = vector(evaluate_above(expr, answers, work)?, "label_replace")?;

@@ -9,8 +9,7 @@ use super::super::ast::{
 use super::super::lexer::Token;
 use super::super::pipeline::ERROR_LABEL;
 use super::cursor::Cursor;
-use super::meaning;
-use super::metric::DEPTH_MAX;
+use super::{DEPTH_MAX, meaning};
 use crate::error::Result;
 use crate::go;
 use crate::go::regex::{GoRegex, matcher_value};
@@ -230,8 +229,9 @@ fn picks(c: &mut Cursor<'_>) -> Result<Vec<LabelPick>> {
 pub(super) fn label_filter(c: &mut Cursor<'_>, depth: usize) -> Result<LabelFilter> {
     let mut left = filter_conjunction(c, depth)?;
     while c.eat_keyword("or") {
-        let right = filter_conjunction(c, depth)?;
-        left = LabelFilter::Or(Box::new(left), Box::new(right));
+        let mut terms = if let LabelFilter::Or(terms) = left { terms } else { vec![left] };
+        terms.push(filter_conjunction(c, depth)?);
+        left = LabelFilter::Or(terms);
     }
     Ok(left)
 }
@@ -244,8 +244,9 @@ fn filter_conjunction(c: &mut Cursor<'_>, depth: usize) -> Result<LabelFilter> {
         if !joined && !juxtaposed {
             return Ok(left);
         }
-        let right = filter_atom(c, depth)?;
-        left = LabelFilter::And(Box::new(left), Box::new(right));
+        let mut terms = if let LabelFilter::And(terms) = left { terms } else { vec![left] };
+        terms.push(filter_atom(c, depth)?);
+        left = LabelFilter::And(terms);
     }
 }
 

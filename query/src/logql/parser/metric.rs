@@ -3,15 +3,12 @@ use trine_store::re2;
 
 use super::super::ast::{
     AggregateOp, BinaryExpr, BinaryOp, Compare, Conversion, Expr, Group, Grouping, LogExpr, Matching, MetricExpr,
-    RangeExpr, RangeOp, Unwrap,
+    Operation, RangeExpr, RangeOp, Unwrap,
 };
 use super::super::lexer::Token;
 use super::cursor::Cursor;
-use super::{log, meaning};
+use super::{DEPTH_MAX, log, meaning};
 use crate::error::Result;
-
-/// Deepest nesting of parentheses and calls.
-pub(super) const DEPTH_MAX: usize = 100;
 
 /// Any expression: operands joined by binary operators.
 pub(super) fn expr(c: &mut Cursor<'_>, depth: usize) -> Result<Expr> {
@@ -94,7 +91,13 @@ fn join(op: BinaryOp, return_bool: bool, matching: Option<Matching>, lhs: Expr, 
     if let (MetricExpr::Literal(a), MetricExpr::Literal(b)) = (&lhs, &rhs) {
         return Ok(MetricExpr::Literal(op.apply(*a, *b)));
     }
-    Ok(MetricExpr::Binary(Box::new(BinaryExpr { op, return_bool, matching, lhs, rhs })))
+    let follows = |last: &Operation| op != BinaryOp::Pow && op.precedence() <= last.op.precedence();
+    let mut chain = match lhs {
+        MetricExpr::Binary(chain) if chain.operations.last().is_some_and(follows) => chain,
+        first => Box::new(BinaryExpr { first, operations: Vec::with_capacity(1) }),
+    };
+    chain.operations.push(Operation { op, return_bool, matching, rhs });
+    Ok(MetricExpr::Binary(chain))
 }
 
 fn leg(expr: Expr, side: &str, op: BinaryOp) -> Result<MetricExpr> {

@@ -2,7 +2,7 @@
 use serde_json::{Value, json};
 
 use super::parse;
-use crate::logql::ast::Expr;
+use crate::logql::ast::{Expr, Stage};
 
 /// Our own cases, and those of the outside corpus where it is at hand.
 fn corpus(file: &str, own: Vec<Value>) -> Vec<Value> {
@@ -142,5 +142,41 @@ fn no_bytes_come_back() {
         let once = parse(text).unwrap().to_string();
         assert_eq!(once, "{a=\"b\"} | size>=0kB", "{text}");
         assert_eq!(parse(&once).unwrap().to_string(), once, "{text}");
+    }
+}
+
+#[test]
+fn short_chains_have_parentheses_around_each_operation() {
+    for (text, printed) in [
+        (
+            r#"{a="b"} | a>1 or b>1, c>1 d>1 or (e>1 or f>1)"#,
+            r#"{a="b"} | ((a>1 or ((b>1 and c>1) and d>1)) or (e>1 or f>1))"#,
+        ),
+        ("vector(1) * 2 - 3 - vector(4) ^ vector(5) ^ 6", "(((vector(1) * 2) - 3) - (vector(4) ^ (vector(5) ^ 6)))"),
+    ] {
+        assert_eq!(parse(text).unwrap().to_string(), printed);
+    }
+}
+
+#[test]
+fn long_chains_of_operations_come_back() {
+    for first in ["vector(1)", "(vector(1) + 2) * 3", "(vector(1) ^ 2) ^ 3", "(vector(1) or vector(2))"] {
+        for count in [95, 98, 99, 100, 101, 10_000] {
+            let expr = parse(&format!("{first}{} > 1", "-1".repeat(count))).unwrap();
+            assert!(parse(&expr.to_string()).unwrap() == expr, "{first}, {count}");
+            assert!(count < 100 || parse(&crate::logql::print::pretty(&expr)).unwrap() == expr.clone());
+        }
+    }
+}
+
+#[test]
+fn long_chains_of_filters_keep_their_order_in_few_levels() {
+    for word in [" or ", " and "] {
+        let terms: Vec<_> = (0..8_000).map(|n| format!("n>{n}")).collect();
+        let text = format!(r#"{{a="b"}} | {}"#, terms.join(word));
+        let printed = parse(&text).unwrap().to_string();
+        assert!(printed.replace(['(', ')'], "") == text);
+        let Expr::Log(log) = parse(&printed).unwrap() else { panic!("not a log query") };
+        assert!(matches!(&log.stages[..], [Stage::LabelFilter(filter)] if filter.depth_in_pairs() == 13));
     }
 }

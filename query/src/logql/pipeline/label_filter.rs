@@ -13,8 +13,8 @@ const FILTER_ERROR: &str = "LabelFilterErr";
 /// A compiled label filter.
 #[derive(Debug)]
 pub(in super::super) enum Filter {
-    And(Box<Filter>, Box<Filter>),
-    Or(Box<Filter>, Box<Filter>),
+    And(Vec<Filter>),
+    Or(Vec<Filter>),
     Match(Matcher),
     In(InSet),
     /// `=~""` keeps every entry and `!~""` none, whatever the label has.
@@ -49,8 +49,8 @@ impl Filter {
 
     pub(super) fn check(filter: &LabelFilter) -> Checked<Self> {
         Ok(match filter {
-            LabelFilter::And(a, b) => Self::And(Box::new(Self::check(a)?), Box::new(Self::check(b)?)),
-            LabelFilter::Or(a, b) => Self::Or(Box::new(Self::check(a)?), Box::new(Self::check(b)?)),
+            LabelFilter::And(terms) => Self::And(terms.iter().map(Self::check).collect::<Checked<_>>()?),
+            LabelFilter::Or(terms) => Self::Or(terms.iter().map(Self::check).collect::<Checked<_>>()?),
             LabelFilter::Match(matcher) => match matcher.op {
                 MatchOp::Regex if matcher.value.is_empty() => Self::Always(true),
                 MatchOp::NotRegex if matcher.value.is_empty() => Self::Always(false),
@@ -70,12 +70,9 @@ impl Filter {
     /// with an error.
     pub(in super::super) fn keeps(&self, labels: &mut EntryLabels) -> bool {
         match self {
-            // Both sides are read, because each may find an error.
-            Self::And(a, b) => {
-                let keeps = a.keeps(labels);
-                b.keeps(labels) && keeps
-            }
-            Self::Or(a, b) => a.keeps(labels) || b.keeps(labels),
+            // All terms are read, because each may find an error.
+            Self::And(terms) => terms.iter().fold(true, |keeps, term| term.keeps(labels) & keeps),
+            Self::Or(terms) => terms.iter().any(|term| term.keeps(labels)),
             Self::Match(matcher) => {
                 let keeps = matcher.matches(labels.get(&matcher.name).unwrap_or(""));
                 if keeps && matcher.name == ERROR_LABEL && labels.has_error() {

@@ -70,7 +70,7 @@ fn conditions(stages: &[Stage]) -> Vec<(&LabelFilter, bool)> {
 
 fn add_operands<'s>(filter: &'s LabelFilter, may_be_parsed: bool, found: &mut Vec<(&'s LabelFilter, bool)>) {
     match filter {
-        LabelFilter::And(a, b) => [a, b].into_iter().for_each(|side| add_operands(side, may_be_parsed, found)),
+        LabelFilter::And(terms) => terms.iter().for_each(|term| add_operands(term, may_be_parsed, found)),
         _ => found.push((filter, may_be_parsed)),
     }
 }
