@@ -17,24 +17,39 @@ use super::template;
 pub(super) type Found = Vec<serde_json::Result<Sheet>>;
 
 pub(super) fn find_in_text(text: &str, found: &mut Found) {
+    search_text(text, 0, found);
+}
+
+fn search_text(text: &str, depth: usize, found: &mut Found) {
     match serde_json::from_str(text) {
-        Ok(json) => find(&json, found),
+        Ok(json) => search(&json, depth, found),
         Err(error) => found.push(Err(error)),
     }
 }
 
 /// Recognises dashboards by their shape, because Grafana's API, ConfigMaps and operators each wrap them differently.
 pub(super) fn find(json: &Json, found: &mut Found) {
+    search(json, 0, found);
+}
+
+fn search(json: &Json, depth: usize, found: &mut Found) {
+    // JSON bounds each document, but a text in it may hold another one.
+    const DEPTH_MAX: usize = 256;
+    if depth > DEPTH_MAX {
+        return found.push(Err(serde::de::Error::custom("documents are nested too deeply")));
+    }
     let is_dashboard = |text: &str| ["\"panels\"", "\"elements\""].iter().any(|key| text.contains(key));
     match json {
         _ if ["panels", "rows", "targets"].iter().any(|key| json[key].is_array()) => found.push(Ok(read(json))),
         _ if json["elements"].is_object() => found.push(Ok(read(&resource::classic(json)))),
         // The metadata of a Kubernetes object may have an older copy of it.
         Json::Object(fields) => {
-            fields.iter().filter(|(key, _)| *key != "metadata").for_each(|(_, json)| find(json, found))
+            fields.iter().filter(|(key, _)| *key != "metadata").for_each(|(_, json)| search(json, depth + 1, found))
         }
-        Json::Array(items) => items.iter().for_each(|json| find(json, found)),
-        Json::String(text) if text.trim_start().starts_with('{') && is_dashboard(text) => find_in_text(text, found),
+        Json::Array(items) => items.iter().for_each(|json| search(json, depth + 1, found)),
+        Json::String(text) if text.trim_start().starts_with('{') && is_dashboard(text) => {
+            search_text(text, depth + 1, found)
+        }
         _ => {}
     }
 }

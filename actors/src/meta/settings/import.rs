@@ -61,6 +61,8 @@ pub enum ImportError {
     NoLimits,
     #[error("the text of {key}: {error}")]
     Embedded { key: String, error: yaml::Error },
+    #[error("the text of {key}: configurations are nested too deeply; import the inner one as a file of its own")]
+    TooDeep { key: String },
     #[error("{place}: expected a mapping of limits")]
     NoMapping { place: String },
     #[error("{place}: unknown limit {key:?}; did you mean {near:?}?")]

@@ -31,7 +31,7 @@ pub(super) fn find(text: &str) -> Result<Places, ImportError> {
 impl Places {
     fn add_document(&mut self, mut document: Value) -> Result<(), ImportError> {
         if !document["kind"].is_string() {
-            return self.add("", document, None);
+            return self.add("", document, None, 0);
         }
         let system = named_by(document["metadata"]["name"].as_str().into_iter());
         if let Value::Array(items) = document["items"].take() {
@@ -40,18 +40,23 @@ impl Places {
         for field in ["data", "stringData"] {
             if let Value::Object(files) = document[field].take() {
                 for (key, text) in files {
-                    self.add(&key, text, named_by([key.as_str()].into_iter()).or(system))?;
+                    self.add(&key, text, named_by([key.as_str()].into_iter()).or(system), 0)?;
                 }
             }
         }
         for pointer in CHART_VALUES {
-            self.add("values", document.pointer_mut(pointer).map(Value::take).unwrap_or_default(), system)?;
+            self.add("values", document.pointer_mut(pointer).map(Value::take).unwrap_or_default(), system, 0)?;
         }
         Ok(())
     }
 
     /// Adds a configuration or the values of a chart, as a mapping or as a text.
-    fn add(&mut self, key: &str, value: Value, system: Option<LimitsSource>) -> Result<(), ImportError> {
+    fn add(&mut self, key: &str, value: Value, system: Option<LimitsSource>, depth: usize) -> Result<(), ImportError> {
+        // YAML bounds each document, but a text in it may hold another one.
+        const DEPTH_MAX: usize = 128;
+        if depth > DEPTH_MAX {
+            return Err(ImportError::TooDeep { key: key.to_owned() });
+        }
         let value = if let Value::String(text) = &value { self.parse(key, text)? } else { value };
         let Value::Object(mut map) = value else { return Ok(()) };
         // Promtail has a `limits_config` of its own.
@@ -59,7 +64,7 @@ impl Places {
             return Ok(());
         }
         let system = named_by(map.keys().map(String::as_str)).or(system);
-        self.add("config", map.remove("config").unwrap_or_default(), system)?;
+        self.add("config", map.remove("config").unwrap_or_default(), system, depth + 1)?;
         let mut inner: Vec<String> =
             map.keys().filter(|key| named_by([key.as_str()].into_iter()).is_some()).cloned().collect();
         inner.extend(["structuredConfig", "runtimeConfig"].map(str::to_owned));
@@ -70,7 +75,7 @@ impl Places {
         self.configurations.push((system, map));
         for (key, mut value) in inner {
             remove_nulls(&mut value);
-            self.add(&key, value, named_by([key.as_str()].into_iter()).or(system))?;
+            self.add(&key, value, named_by([key.as_str()].into_iter()).or(system), depth + 1)?;
         }
         Ok(())
     }
@@ -110,6 +115,12 @@ fn remove_nulls(value: &mut Value) {
 mod tests {
     use super::super::import_limits;
     use super::*;
+
+    #[test]
+    fn texts_within_texts_have_a_bound() {
+        let text: String = (0..130).map(|level| format!("{}loki: |\n", " ".repeat(level))).collect();
+        assert!(matches!(find(&text), Err(ImportError::TooDeep { .. })));
+    }
 
     const OBJECTS: &str = r#"
 kind: LimitRange
