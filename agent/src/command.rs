@@ -38,6 +38,7 @@ const BLOCKING_THREADS_MAX: usize = 16;
 pub fn main(flags: Flags) -> Result<(), Error> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.worker_threads(WORKERS).max_blocking_threads(BLOCKING_THREADS_MAX).enable_all();
+    runtime.thread_stack_size(trine_query::depth::STACK_BYTES);
     let runtime = runtime.build().map_err(Error::io("start the runtime"))?;
     let result = runtime.block_on(dispatch(flags));
     // A lookup of a name, or a read of the standard input, may never return.

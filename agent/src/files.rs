@@ -113,7 +113,10 @@ impl Files {
         let report = Arc::new(Report::new(outbox.name()));
         board.add(&report);
         let work = thread::Work::new(jobs, &settings, outbox, inbox.clone(), report.clone());
-        let thread = std::thread::Builder::new().name("files".to_owned()).spawn(|| work.run());
+        let thread = std::thread::Builder::new()
+            .name("files".to_owned())
+            .stack_size(trine_query::depth::STACK_BYTES)
+            .spawn(|| work.run());
         Ok(Self { inbox, thread: Some(thread.map_err(Error::Thread)?), _report: report })
     }
 

@@ -86,7 +86,11 @@ impl Journal {
                 reader.run(waker);
             }
         };
-        let thread = std::thread::Builder::new().name("journal".to_owned()).spawn(run).map_err(failed)?;
+        let thread = std::thread::Builder::new()
+            .name("journal".to_owned())
+            .stack_size(trine_query::depth::STACK_BYTES)
+            .spawn(run)
+            .map_err(failed)?;
         give.send(wake::Waker::new(stop).map_err(failed)?).expect("the thread waits for its waker");
         Ok(Self { signal, thread })
     }

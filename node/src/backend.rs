@@ -1,6 +1,7 @@
 //! The cluster as the API surfaces see it.
 pub(crate) mod access;
 mod admin;
+mod chains;
 mod limits;
 mod rules;
 mod savings;

@@ -15,6 +15,7 @@
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
 //! drop_rules                       rules that drop incoming series and lines
+//! depth                            stacks of threads; chains that are too long for earlier releases
 //! cold                             reads of blocks in a bucket
 //! go                               Go's templates, regular expressions, durations and YAML
 //! ```
@@ -22,6 +23,7 @@
 pub mod across;
 pub mod cold;
 pub mod completeness;
+pub mod depth;
 pub mod dotted;
 pub mod drop_rules;
 pub mod error;

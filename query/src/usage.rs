@@ -71,6 +71,11 @@ pub fn selectors(language: Language, text: &str) -> Vec<Selector> {
     found
 }
 
+/// Returns the filters across signals of a query. A text that does not parse has none.
+pub(crate) fn filters(language: Language, text: &str) -> Vec<Filter> {
+    outer(language, text).unwrap_or_default().1
+}
+
 fn outer(language: Language, text: &str) -> Result<(Vec<Selector>, Vec<Filter>)> {
     Ok(match language {
         Language::PromQl => {

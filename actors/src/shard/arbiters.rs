@@ -12,6 +12,13 @@ pub struct Arbiters {
     handles: Arc<Vec<ArbiterHandle>>,
 }
 
+/// The runtime of an arbiter. Its blocking threads run the queries of deletions.
+fn runtime() -> tokio::runtime::Runtime {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().thread_stack_size(trine_query::depth::STACK_BYTES);
+    builder.build().expect("the runtime of an arbiter starts")
+}
+
 impl Arbiters {
     /// Starts `count` arbiters. Blocks the caller for the few milliseconds that it takes.
     pub fn start(count: usize) -> std::io::Result<Self> {
@@ -20,7 +27,8 @@ impl Arbiters {
             let runner = System::new();
             let system = System::current();
             // An arbiter belongs to the system of the thread that starts it.
-            let handles = runner.block_on(async { (0..count.max(1)).map(|_| Arbiter::new().handle()).collect() });
+            let handles = runner
+                .block_on(async { (0..count.max(1)).map(|_| Arbiter::with_tokio_rt(runtime).handle()).collect() });
             if tx.send(Self { system, handles: Arc::new(handles) }).is_ok()
                 && let Err(error) = runner.run()
             {

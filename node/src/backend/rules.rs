@@ -77,6 +77,7 @@ impl Rules for ClusterBackend {
     }
 
     async fn store(&self, tenant: &str, language: Language, namespace: &str, group: Group) -> Result<(), NotStored> {
+        self.check_chains_of_group(language, &group).map_err(|error| NotStored::Limit(error.to_string()))?;
         let text = group.to_yaml().map_err(|error| NotStored::Limit(error.to_string()))?;
         let stored = self.cluster.store_rule_group(tenant, number(language), namespace, &group.name, &text).await;
         stored.map_err(not_stored)

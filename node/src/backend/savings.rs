@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use trine_actors::{Refusal, meta};
 use trine_api::backend::{NotChanged, SavingsRules};
 use trine_query::keep::{Copied, Progress};
-use trine_query::savings::{Change, Savings};
+use trine_query::savings::{Change, DropRule, KeepRule, Savings};
 use trine_query::scatter::QueryContext;
 
-use super::ClusterBackend;
+use super::{ClusterBackend, chains};
 use crate::error::chain;
 
 #[async_trait]
@@ -23,6 +23,9 @@ impl SavingsRules for ClusterBackend {
     }
 
     async fn keep_trace(&self, ctx: &QueryContext, id: [u8; 16], with_logs: &[String]) -> trine_query::Result<Copied> {
+        for query in with_logs {
+            self.check_chains(query).map_err(|error| trine_query::Error::Parse { message: error.to_string() })?;
+        }
         self.cluster.keep_trace(ctx, id, with_logs).await
     }
 
@@ -33,6 +36,11 @@ impl SavingsRules for ClusterBackend {
     async fn change(&self, tenant: &str, change: Change) -> Result<bool, NotChanged> {
         // A rule that is wrong in itself does not reach the metadata's log.
         Savings::default().apply(change.clone(), 0)?;
+        if let Change::AddDrop(DropRule { selector: query, .. }) | Change::AddKeep(KeepRule { logs: Some(query), .. }) =
+            &change
+        {
+            self.check_chains(query).map_err(chains::invalid)?;
+        }
         self.cluster.change_savings(tenant, change).await.map_err(|error| match error {
             meta::Error::Refused(
                 Refusal::NeedsLevel { .. } | Refusal::SavingsRule { .. } | Refusal::SavingsFull { .. },

@@ -12,6 +12,7 @@ pub(crate) fn run(flags: &NodeFlags) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("trine")
+        .thread_stack_size(trine_query::depth::STACK_BYTES)
         .build()
         .map_err(io("start the runtime"))?;
     let result = runtime.block_on(async {

@@ -27,5 +27,6 @@ pub(crate) use self::function::{
 pub(crate) use self::printf::quote;
 pub(crate) use self::time::Time;
 pub use self::time::{TimeLayout, Zone};
+pub(crate) use self::token::constant_texts;
 pub(crate) use self::tree::Template;
 pub(crate) use self::value::Value;

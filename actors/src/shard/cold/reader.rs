@@ -131,7 +131,7 @@ impl ColdReader for QueryReader {
             }
             cold::with_reader(reader, &mut *work);
         };
-        let thread = std::thread::Builder::new().name("cold-scan".into());
+        let thread = std::thread::Builder::new().name("cold-scan".into()).stack_size(trine_query::depth::STACK_BYTES);
         match std::thread::scope(|scope| thread.spawn_scoped(scope, lowered).map(|thread| thread.join())) {
             Ok(ended) => ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
             Err(_) => work(),

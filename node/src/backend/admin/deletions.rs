@@ -41,6 +41,7 @@ impl Deletions for ClusterBackend {
     }
 
     async fn delete_lines(&self, tenant: &str, query: &str, range_ns: (i64, i64)) -> Result<u64, NotChanged> {
+        self.check_chains(query).map_err(crate::backend::chains::invalid)?;
         self.cluster.delete_lines(tenant, query, range_ns).await.map_err(refused)
     }
 

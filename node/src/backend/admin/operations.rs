@@ -51,6 +51,10 @@ impl OperationsAdmin for ClusterBackend {
             may_crowd_zone: request.force,
         };
         let wish = wish(request).map_err(NotChanged::Invalid)?;
+        if let Wish::Backfill(BackfillWish { rules, .. }) = &wish {
+            let check = |group| self.check_chains_of_group(rules.language, group);
+            rules.groups.iter().try_for_each(check).map_err(crate::backend::chains::invalid)?;
+        }
         if is_dry_run {
             let planned = self.cluster.plan_operation(&wish, &options).await.map_err(refused)?;
             let state = AdminOperationState::Planned;

@@ -43,6 +43,11 @@ pub(super) struct Item {
     pub(super) after_blank: bool,
 }
 
+/// Returns the strings in the actions of a template.
+pub(crate) fn constant_texts(text: &str) -> impl Iterator<Item = String> {
+    items(text).into_iter().filter_map(|item| if let Token::Text(text) = item.token { Some(text) } else { None })
+}
+
 /// Splits a template. Trim markers have done their work, and comments are gone. The last token is [`Token::End`] or
 /// [`Token::Bad`].
 pub(super) fn items(text: &str) -> Vec<Item> {
