@@ -6,6 +6,7 @@ mod agent_peers;
 mod backup;
 mod buckets;
 mod cli;
+mod depth;
 mod differential;
 mod differential_logs;
 mod differential_traces;
