@@ -9,13 +9,16 @@
 
 mod catalogue;
 mod copy;
+mod dates;
 mod deletions;
 mod directory;
 mod disk;
 mod error;
 mod expire;
 mod files;
+mod forks;
 pub(crate) mod fuzz;
+mod marker;
 mod node_tails;
 mod objects;
 mod overview;
@@ -25,12 +28,14 @@ mod probe;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod verified;
 mod verify;
 
 pub use catalogue::{BackupSummary, Catalogue, Listing};
 pub(crate) use catalogue::{Mark, id_of, time_text};
 pub(crate) use copy::Stored;
+pub(crate) use dates::SLACK_MS;
 pub(crate) use deletions::{BACKFILL_ID, draw_deletion_id};
 pub use deletions::{LaterDeletion, LaterDeletions};
 pub(crate) use directory::Directory;

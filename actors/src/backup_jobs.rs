@@ -3,6 +3,7 @@
 //! Each of them is safe to begin again. A backup copies only what the directory lacks, and a restore only watches the
 //! replicas fill up. `steps` has the work of all other nodes.
 
+mod admission;
 mod archiver;
 mod backup;
 mod copy;
@@ -21,6 +22,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tracing::{debug, info, warn};
 
+pub(crate) use admission::{admit, take_over};
 pub(crate) use archiver::Archiver;
 pub use requests::BackupWish;
 pub(crate) use requests::{claim_tier, directory_of, plan_backup, plan_restore, plan_verify};
@@ -29,7 +31,6 @@ pub(crate) use steps::answer_step;
 use crate::backup::BackupError;
 use crate::context::NodeContext;
 use crate::error::chain;
-use crate::host::clock::unix_ms;
 use crate::meta::{Command, MetaState, NewOperation, OperationState, Outcome, TaskKind};
 
 const TICK: Duration = Duration::from_millis(500);
@@ -66,9 +67,10 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
 
 async fn begin_scheduled(context: &NodeContext, meta: &MetaState) {
     let is_busy = meta.open_tasks().any(|(_, kind)| matches!(kind, TaskKind::Backup { .. } | TaskKind::Restore { .. }));
-    let Some(to) = meta.due_backup(unix_ms()).filter(|_| !is_busy) else { return };
+    let now_ms = context.stamp_ms();
+    let Some(to) = meta.due_backup(now_ms).filter(|_| !is_busy) else { return };
     let kind = TaskKind::Backup { to: to.to_owned(), every_ms: None, keep_ms: None };
-    let start = Command::StartOperation(NewOperation::automatic(kind.into(), unix_ms()));
+    let start = Command::StartOperation(NewOperation::automatic(kind.into(), now_ms));
     if let Err(error) = context.meta_command(&start).await {
         debug!(error = chain(&error), "the scheduled backup has not begun, trying again");
     }
@@ -87,7 +89,7 @@ async fn carry_out(context: Arc<NodeContext>, id: String, kind: TaskKind) {
         [] => info!(id, kind = kind.word(), bytes = outcome.bytes, "an operation is done"),
         problems => warn!(id, kind = kind.word(), ?problems, "an operation has failed"),
     }
-    let end = Command::EndTask { id: id.clone(), at_ms: unix_ms(), outcome };
+    let end = Command::EndTask { id: id.clone(), at_ms: context.stamp_ms(), outcome };
     while let Err(error) = context.meta_command(&end).await {
         debug!(id, error = chain(&error), "the end of an operation is not in the metadata yet, trying again");
         tokio::time::sleep(TICK).await;

@@ -183,6 +183,7 @@ fn logs() -> [Vec<Command>; 2] {
         Command::SetView { tenant: "t".to_owned(), id: "i".to_owned(), view: Some(meta::SavedView::default()) },
         Command::ChangeTier(meta::TierChange::Enable { folder: "/f".to_owned() }),
         Command::ChangeTier(meta::TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }),
+        Command::ChangeWriters(meta::WritersChange::Issue { process: 1, nonce: 2 }),
     ];
     [sample(), [first, sample(), last].concat()]
 }

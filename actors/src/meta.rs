@@ -26,6 +26,7 @@ mod tasks;
 mod tier;
 mod tokens;
 mod views;
+mod writers;
 
 pub use backfill::Backfill;
 pub use backups::{BackupPlan, Backups};
@@ -44,7 +45,7 @@ pub use operations::{
     Balance, MoveRecord, MoveState, NewOperation, NodeOptions, Operation, OperationState, Steering, Why, Work,
 };
 pub use origins::{Aside, Origin, Recovery, Source};
-pub use restore::{NewRestore, Restored};
+pub use restore::{NewRestore, RestoreRoute, Restored};
 pub use rules::{StoredGroup, StoredGroups};
 pub use savings::SavingsTable;
 pub use settings::{
@@ -60,6 +61,8 @@ pub use tasks::{Outcome, Task, TaskKind};
 pub use tier::{SweepOutcome, Tier, TierChange};
 pub use tokens::{Rotation, TokenRecord, TokenValue, Tokens};
 pub use views::{SavedView, SavedViews};
+pub(crate) use writers::Ticket;
+pub use writers::{Writers, WritersChange};
 
 /// Shard number that stands for the metadata group in statuses.
 pub const META_SHARD: u32 = u32::MAX;

@@ -5,6 +5,7 @@
 
 mod evict;
 mod plan;
+mod resume;
 #[cfg(test)]
 mod simulation;
 mod status;
@@ -22,10 +23,11 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_store::shard::{BlockEntry, MERGES_DIR, Offer};
 
+pub(crate) use self::resume::take_over_objects;
 pub use self::status::NodeTier;
 pub(crate) use self::steps::{fuzz_step, status_of};
 use crate::backup::{BackupError, Directory, Meter};
-use crate::backup_jobs::{blocking, claim_tier};
+use crate::backup_jobs::{admit, blocking, claim_tier};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
@@ -77,7 +79,13 @@ impl Keeper {
         self.lock().outage = None;
         // A cluster without a tier has no timer for it.
         if metadata.wait_for(|meta| meta.tier != Default::default()).await.is_ok() {
-            tokio::join!(self.keep_uploading(), self.keep_evicting(), self.keep_sweeping(), self.keep_reading());
+            tokio::join!(
+                self.keep_uploading(),
+                self.keep_evicting(),
+                self.keep_sweeping(),
+                self.keep_reading(),
+                self.keep_announcing()
+            );
         }
     }
 
@@ -113,7 +121,7 @@ impl Keeper {
             let folders = Vec::from_iter(self.context.cold.outages().keys().cloned());
             for folder in folders {
                 let is_needed = self.context.cold.open_objects().iter().any(|path| path.starts_with(&folder));
-                if !is_needed || self.in_folder(&folder, |directory, _| directory.cluster()).await.is_ok() {
+                if !is_needed || self.in_folder(&folder, |directory, _| directory.check_present()).await.is_ok() {
                     self.context.cold.outages().remove(&folder);
                     info!(folder, "queries read the bucket again");
                 }
@@ -136,6 +144,11 @@ impl Keeper {
     fn now_ms(&self) -> Option<i64> {
         let median_ms = self.context.clocks.median_ms(self.context.meta().nodes_in_use())?;
         i64::try_from(median_ms.min(unix_ms())).ok()
+    }
+
+    /// Fails unless this cluster is the only one that uses the folder.
+    async fn admit(&self, folder: &str) -> Result<(), BackupError> {
+        admit(&self.context, &self.context.directory(folder)?).await.map(drop)
     }
 
     /// Works on a folder in another thread, at the rate of copies. Dropping the future cancels a copy.

@@ -205,6 +205,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot archive its logs, so a restore would lack the newest data."
 
+      - alert: TrineBackupHalted
+        expr: max by (job) (trine_backup_halted) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "Backups are halted, because another cluster with the same id has used their folder."
+
       - alert: TrineRestoreUnconfirmed
         expr: max by (job) (trine_restore_unconfirmed) == 1
         for: 1h

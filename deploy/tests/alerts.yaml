@@ -6,6 +6,7 @@ tests:
     interval: 5m
     input_series:
       - {series: 'trine_tier_halted{job="trine"}', values: 0 1}
+      - {series: 'trine_backup_halted{job="trine"}', values: 0 1}
       - {series: 'trine_tier_missing_objects{job="trine"}', values: 0 2}
     alert_rule_test:
       - {alertname: TrineTierHalted, eval_time: 0m, exp_alerts: []}
@@ -14,6 +15,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: trine}
             exp_annotations: {summary: "The tier is halted, because another cluster with the same id uses the bucket."}
+      - {alertname: TrineBackupHalted, eval_time: 0m, exp_alerts: []}
+      - alertname: TrineBackupHalted
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: trine}
+            exp_annotations: {summary: "Backups are halted, because another cluster with the same id has used their folder."}
       - {alertname: TrineTierObjectsMissing, eval_time: 0m, exp_alerts: []}
       - alertname: TrineTierObjectsMissing
         eval_time: 5m

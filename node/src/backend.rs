@@ -203,6 +203,7 @@ impl Health for ClusterBackend {
             certificates: self.certificates.warnings(),
             is_open: self.cluster.is_open(),
             is_backup_damaged: self.cluster.backup_health().damaged_files > 0,
+            is_halted: self.cluster.meta().is_halted(),
             is_restore_unconfirmed: self.cluster.meta().is_unconfirmed(),
             restless: self.cluster.restless_shard(),
             other_files: self.cluster.other_files(),

@@ -33,6 +33,16 @@ pub struct Catalogue {
     pub log_bytes: u64,
     /// Times since that backup at which the tables of the metadata have changed.
     pub(crate) tables: Vec<u64>,
+    /// The archive that has those files, unless it is the first one. From level 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<u64>,
+}
+
+impl Catalogue {
+    /// Whether a reader has corrected the time.
+    pub(super) fn is_misdated(&self) -> bool {
+        self.id != id_of(self.time_ms)
+    }
 }
 
 /// Position of a backup in a shard's log.
@@ -59,6 +69,8 @@ pub struct Listing {
     pub backups: Vec<Catalogue>,
     /// Ids of the backups whose catalogues cannot be read, with the reasons.
     pub unreadable: Vec<(String, BackupError)>,
+    /// Problems of the directory as a whole.
+    pub problems: Vec<BackupError>,
 }
 
 /// One backup as people see it.
@@ -148,10 +160,20 @@ impl Directory {
         self.backups().join(backup).join(CATALOGUE)
     }
 
+    /// Names in `backups/` that have the form of an id, oldest first. Other files there are not Trine's.
+    pub(super) fn backup_ids(&self) -> Result<Vec<String>, BackupError> {
+        let is_id = |name: &String| name.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000.000Z";
+        Ok(self.names(&self.backups())?.into_iter().filter(is_id).collect())
+    }
+
     pub(crate) fn list(&self) -> Result<Listing, BackupError> {
+        let (cluster, problems) = match self.cluster() {
+            Err(lost @ BackupError::NoMarker { .. }) => (self.cluster_of_backups()?.unwrap_or_default(), vec![lost]),
+            read => (read?, Vec::new()),
+        };
         let mut listing =
-            Listing { directory: self.name(), cluster: self.cluster()?, backups: Vec::new(), unreadable: Vec::new() };
-        let ids = self.names(&self.backups())?;
+            Listing { directory: self.name(), cluster, backups: Vec::new(), unreadable: Vec::new(), problems };
+        let ids = self.backup_ids()?;
         let read = self.map(&ids, |id| BackupError::unless_outage(self.read_catalogue(id)))?;
         for (id, read) in ids.into_iter().zip(read) {
             match read {
@@ -165,7 +187,12 @@ impl Directory {
     /// Up to `count` backups with sound catalogues, newest first. Reads no older catalogue.
     pub(crate) fn newest(&self, count: usize) -> Result<Vec<Catalogue>, BackupError> {
         let read = |id: &String| BackupError::unless_outage(self.read_catalogue(id)).map(|read| read.ok().flatten());
-        self.names(&self.backups())?.iter().rev().filter_map(|id| read(id).transpose()).take(count).collect()
+        self.backup_ids()?.iter().rev().filter_map(|id| read(id).transpose()).take(count).collect()
+    }
+
+    /// The backup that this archive follows.
+    fn newest_of_history(&self) -> Result<Option<Catalogue>, BackupError> {
+        Ok(self.newest(1)?.pop().filter(|newest| self.of(newest) == *self))
     }
 
     /// Returns `None` for a backup that is not complete.
@@ -180,7 +207,8 @@ impl Directory {
     /// Completes a backup whose manifests and metadata are there: adds the logs since the last one, and writes the catalogue.
     /// Also returns the blocks that it lacks.
     pub(crate) fn complete(&self, mut backup: Catalogue) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
-        let previous = self.newest(1)?.pop();
+        backup.history = Some(self.history()).filter(|history| *history != 0);
+        let previous = self.newest_of_history()?;
         let shards = self.map(&backup.marks, |mark| {
             let manifest = self.read_manifest(&backup.id, mark.shard)?;
             let earlier = previous.iter().flat_map(|previous| &previous.marks).find(|other| other.shard == mark.shard);
@@ -228,11 +256,7 @@ impl Directory {
     }
 
     pub(super) fn table_times(&self) -> Result<Vec<u64>, BackupError> {
-        // Other names are those of files that are being written.
-        let time = |name: String| name.strip_suffix(".state")?.parse().ok();
-        let mut times: Vec<u64> = self.names(&self.tables())?.into_iter().filter_map(time).collect();
-        times.sort_unstable();
-        Ok(times)
+        Ok(self.dated_tables()?.into_iter().map(|(_, named_ms)| named_ms).collect())
     }
 
     pub(super) fn log(&self, LogFile { shard, first, end }: LogFile) -> PathBuf {
@@ -260,7 +284,7 @@ impl Directory {
         }
         // No backup needs the log before the first mark. A shard that is newer than the newest backup needs all of its log.
         self.cluster()?;
-        let Some(newest) = self.newest(1)?.pop() else { return Ok(sealed + 1) };
+        let Some(newest) = self.newest_of_history()? else { return Ok(sealed + 1) };
         Ok(newest.marks.iter().find(|mark| mark.shard == shard).map_or(0, |mark| mark.index + 1))
     }
 

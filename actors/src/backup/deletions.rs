@@ -13,6 +13,7 @@ use trine_store::model::Signal;
 use trine_store::shard::ArchivedLog;
 
 use super::catalogue::{Catalogue, time_text};
+use super::dates::time_of;
 use super::directory::Directory;
 use super::error::BackupError;
 use super::point::Point;
@@ -72,12 +73,15 @@ fn deletion_of(entry: &[u8]) -> Option<(u64, DeleteSeries)> {
     if let Ok(Entry::Delete(delete)) = Entry::decode(entry) { Some((stamp.time_ms, delete)) } else { None }
 }
 
+fn copy_name(time_ms: u64, shard: u32, index: u64) -> String {
+    format!("{time_ms}-{shard}-{index}.log")
+}
+
 impl Directory {
     /// Keeps a copy of an entry if it deletes series.
     pub(crate) fn note_deletion(&self, shard: u32, index: u64, entry: &[u8]) -> Result<(), BackupError> {
         let Some((time_ms, _)) = deletion_of(entry) else { return Ok(()) };
-        let (path, mut log) =
-            (self.deletions().join(format!("{time_ms}-{shard}-{index}.log")), ArchivedLog::new(shard, index));
+        let (path, mut log) = (self.deletions().join(copy_name(time_ms, shard, index)), ArchivedLog::new(shard, index));
         log.push(entry);
         self.write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
     }
@@ -102,9 +106,10 @@ impl Point {
         tables: &mut MetaState,
         skipped: &[String],
     ) -> Result<LaterDeletions, BackupError> {
-        let mut later = self.directory.list()?.backups;
-        later.retain(|backup| backup.time_ms > self.at_ms);
-        let mut search = Search { point: self, later: &later, series: BTreeMap::new(), warnings: Vec::new() };
+        let mut later = self.directory.dated_list(Some(self.at_ms))?.backups;
+        later.retain(|backup| backup.time_ms > self.at_ms && backup.history == self.base.history);
+        let copies = self.directory.entries(&self.directory.deletions())?;
+        let mut search = Search { point: self, later: &later, copies, series: BTreeMap::new(), warnings: Vec::new() };
         let lines = search.lines()?;
         search.series_in_logs()?;
         search.series_in_gaps()?;
@@ -155,6 +160,8 @@ struct Search<'a> {
     point: &'a Point,
     /// The backups behind the point, oldest first.
     later: &'a [Catalogue],
+    /// The files in `deletions/`, by name.
+    copies: Vec<trine_bucket::Entry>,
     /// Time and request, by id.
     series: BTreeMap<u64, (u64, DeleteSeries)>,
     warnings: Vec<String>,
@@ -169,8 +176,8 @@ impl Search<'_> {
     /// The requests in all later tables, by id, without those that were cancelled.
     fn lines(&mut self) -> Result<BTreeMap<u64, LineDelete>, BackupError> {
         let Point { directory, at_ms, .. } = self.point;
-        let times = directory.table_times()?.into_iter().filter(|time_ms| time_ms > at_ms);
-        let mut exports: Vec<_> = times.map(|time_ms| (time_ms, directory.tables_at(time_ms))).collect();
+        let times = directory.dated_tables()?.into_iter().filter(|(time_ms, _)| time_ms > at_ms);
+        let mut exports: Vec<_> = times.map(|(time_ms, named_ms)| (time_ms, directory.tables_at(named_ms))).collect();
         exports.extend(self.later.iter().map(|backup| (backup.time_ms, directory.metadata(&backup.id))));
         exports.sort_unstable();
         let mut requests = BTreeMap::<u64, LineDelete>::new();
@@ -221,10 +228,14 @@ impl Search<'_> {
         let Some(log) = self.sound(read)? else { return Ok(()) };
         let Point { base, at_ms, .. } = self.point;
         // The time of a backup gives its marks, whatever the entries' times are.
-        let mark = base.marks.iter().find(|mark| mark.shard == log.shard && *at_ms == base.time_ms);
+        let mark = base.marks.iter().find(|mark| mark.shard == log.shard);
         for (index, entry) in log.entries() {
             let Some((time_ms, delete)) = deletion_of(entry) else { continue };
-            if mark.map_or(time_ms > *at_ms, |mark| index > mark.index) {
+            // With a stamp in the future, the request would also take the samples that came after it.
+            let name = copy_name(time_ms, log.shard, index);
+            let copy = self.copies.binary_search_by_key(&&name, |file| &file.name);
+            let time_ms = copy.map_or(time_ms, |at| time_of(&self.copies[at], time_ms));
+            if mark.is_none_or(|mark| index > mark.index) && (time_ms > *at_ms || *at_ms == base.time_ms) {
                 self.series.entry(delete.id).or_insert((time_ms, delete));
             }
         }

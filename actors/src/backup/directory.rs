@@ -9,6 +9,8 @@
 //! deletions/TIME-SHARD-INDEX.log                 an entry that deletes series
 //! verified                                       the result of the verifications
 //! metadata/TIME.state                            the metadata after a change of its tables
+//! writers/                                       tickets of writers, and notes of forks
+//! histories/ID/{log,tails,deletions,metadata}    the archive of a later history
 //! objects/ sweeps/ pins/ unused                  the tier: `docs/formats/tier.md`
 //! ```
 //! A file has its name only once it is whole. A backup exists once it has its catalogue.
@@ -16,25 +18,23 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use trine_bucket::{Bucket, Client, Location};
 use trine_store::shard::{ArchivedLog, BlockEntry, Manifest};
 
+use super::catalogue::Catalogue;
 use super::error::BackupError;
 use crate::host::level::Level;
 use crate::meta::{Export, decode_export};
 
-const MARKER: &str = "trine-backup";
+/// The folders whose content the directory's cluster removes.
+pub(super) const FOLDERS: [&str; 11] =
+    ["objects", "sweeps", "pins", "backups", "blocks", "log", "tails", "deletions", "metadata", "histories", "writers"];
 /// Begins the first line of marker and catalogues. The feature level follows.
 const HEAD: &str = "trine-backup level ";
 /// Folders in which the backups of clusters are looked for.
 const CLUSTERS_MAX: usize = 64;
-
-#[derive(Debug, Serialize, Deserialize)]
-struct Marker {
-    cluster: String,
-}
 
 /// A directory that is, or is to become, a backup directory.
 #[derive(Clone, Debug)]
@@ -42,11 +42,13 @@ pub(crate) struct Directory {
     /// An absolute path or a URL. The paths of all files begin with it.
     root: PathBuf,
     bucket: Option<Bucket>,
+    /// Chooses the archive: logs, tails, deletions and tables.
+    history: u64,
 }
 
 impl PartialEq for Directory {
     fn eq(&self, other: &Self) -> bool {
-        self.root == other.root
+        self.root == other.root && self.history == other.history
     }
 }
 
@@ -55,7 +57,7 @@ impl Directory {
     pub(crate) fn new(name: &str, store: Option<&Client>) -> Result<Self, BackupError> {
         let path = name.strip_prefix("file://").unwrap_or(name);
         if path.starts_with('/') {
-            return Ok(Self { root: Path::new(path).components().collect(), bucket: None });
+            return Ok(Self { root: Path::new(path).components().collect(), bucket: None, history: 0 });
         }
         if !path.contains(':') {
             return Err(BackupError::Relative { directory: name.to_owned() });
@@ -63,7 +65,11 @@ impl Directory {
         let location: Location = name.parse().map_err(BackupError::Url)?;
         let root = PathBuf::from(location.to_string());
         let store = store.ok_or_else(|| BackupError::NoObjectStore { directory: location.to_string() })?;
-        Ok(Self { bucket: Some(Bucket::new(store, location).map_err(BackupError::bucket("use", &root))?), root })
+        Ok(Self {
+            bucket: Some(Bucket::new(store, location).map_err(BackupError::bucket("use", &root))?),
+            root,
+            history: 0,
+        })
     }
 
     /// The directory that gets a cluster's backups. Clusters share the configured folder, so each has its own below it.
@@ -74,7 +80,7 @@ impl Directory {
     /// This directory, or the only one with backups directly below it in an object store. A cluster's id is lost with its
     /// disks. The folder of the cluster `ignored` counts only if no other one has backups.
     pub(crate) fn or_only_child(self, home: Option<&Self>, ignored: Option<&str>) -> Result<Self, BackupError> {
-        if (self.bucket.is_none() && home != Some(&self)) || self.owner()?.is_some() {
+        if (self.bucket.is_none() && home != Some(&self)) || self.is_present()? {
             return Ok(self);
         }
         let mut folders = self.entries(&self.root)?;
@@ -83,7 +89,7 @@ impl Directory {
             return Ok(self);
         }
         let children: Vec<Self> = folders.iter().filter_map(|folder| self.child(&folder.name).ok()).collect();
-        let newest = self.map(&children, |child| child.owner()?.map(|_| child.names(&child.backups())).transpose())?;
+        let newest = self.map(&children, |child| child.is_present()?.then(|| child.backup_ids()).transpose())?;
         let mut found: Vec<_> =
             children.into_iter().zip(newest).filter_map(|(child, newest)| Some((child, newest?.pop()?))).collect();
         if let Some(ignored) = ignored.filter(|_| found.len() > 1) {
@@ -105,8 +111,25 @@ impl Directory {
         self.bucket.as_ref()
     }
 
-    pub(super) fn marker(&self) -> PathBuf {
-        self.root.join(MARKER)
+    pub(crate) fn in_history(&self, history: u64) -> Self {
+        Self { history, ..self.clone() }
+    }
+
+    /// The directory with the archive that belongs to a backup.
+    pub(super) fn of(&self, backup: &Catalogue) -> Self {
+        self.in_history(backup.history.unwrap_or(0))
+    }
+
+    pub(crate) fn history(&self) -> u64 {
+        self.history
+    }
+
+    pub(super) fn histories(&self) -> PathBuf {
+        self.root.join("histories")
+    }
+
+    pub(super) fn archive(&self) -> PathBuf {
+        if self.history == 0 { self.root.clone() } else { self.histories().join(format!("{:016x}", self.history)) }
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -126,19 +149,19 @@ impl Directory {
     }
 
     pub(super) fn logs(&self) -> PathBuf {
-        self.root.join("log")
+        self.archive().join("log")
     }
 
     pub(super) fn tails(&self) -> PathBuf {
-        self.root.join("tails")
+        self.archive().join("tails")
     }
 
     pub(super) fn deletions(&self) -> PathBuf {
-        self.root.join("deletions")
+        self.archive().join("deletions")
     }
 
     pub(super) fn tables(&self) -> PathBuf {
-        self.root.join("metadata")
+        self.archive().join("metadata")
     }
 
     pub(crate) fn tables_at(&self, time_ms: u64) -> PathBuf {
@@ -160,39 +183,6 @@ impl Directory {
         }
         let BlockEntry { signal, digest, crc, bytes, .. } = entry;
         self.blocks().join(format!("{}-{digest:032x}-{crc:08x}-{bytes}.trnb", signal.as_str()))
-    }
-
-    /// The cluster whose backups these are.
-    pub(crate) fn cluster(&self) -> Result<String, BackupError> {
-        self.owner()?.ok_or_else(|| BackupError::NotABackup { directory: self.name() })
-    }
-
-    fn owner(&self) -> Result<Option<String>, BackupError> {
-        if self.bucket.is_none() && !self.marker().is_file() {
-            return Ok(None);
-        }
-        Ok(self.try_read_document::<Marker>(&self.marker())?.map(|marker| marker.cluster))
-    }
-
-    /// Checks that the directory is missing, empty, or this cluster's. Returns whether it is this cluster's already.
-    pub(crate) fn check_for(&self, cluster: &str) -> Result<bool, BackupError> {
-        let is_foreign = |name: &String| name != "lost+found" && !name.starts_with('.');
-        let is_file = self.bucket.is_none() && self.root.is_file();
-        if !is_file && !self.names(&self.root)?.iter().any(is_foreign) {
-            return Ok(false);
-        }
-        match self.cluster()? {
-            known if known == cluster => Ok(true),
-            cluster => Err(BackupError::OtherCluster { directory: self.name(), cluster }),
-        }
-    }
-
-    /// Makes it the backup directory of a cluster of this level. The marker keeps that level, so older backups stay readable.
-    pub(crate) fn claim(&self, cluster: &str, level: Level) -> Result<(), BackupError> {
-        if self.check_for(cluster)? {
-            return Ok(());
-        }
-        self.write_document(&self.marker(), level.number(), &Marker { cluster: cluster.to_owned() })
     }
 
     /// Free bytes of the file system; `None` if it does not tell, and for a bucket.

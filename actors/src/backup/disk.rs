@@ -37,7 +37,7 @@ fn create_dir(dir: &Path) -> Result<(), BackupError> {
     }
 }
 
-fn sync(dir: &Path) -> Result<(), BackupError> {
+pub(super) fn sync(dir: &Path) -> Result<(), BackupError> {
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(BackupError::io("sync", dir))
 }
 

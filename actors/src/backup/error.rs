@@ -29,10 +29,30 @@ pub enum BackupError {
     #[error("{directory} has the backups of several clusters; name one with `--from`: {}", choices.join(", "))]
     SeveralClusters { directory: String, choices: Vec<String> },
     #[error(
-        "{directory} is not a backup directory; check the {}. A first backup needs an empty directory, and `trine backup create --to`",
+        "{directory} is not a backup directory: it lacks the file trine-backup; check the {}. A first backup needs an empty directory, and `trine backup create --to`",
         if directory.starts_with('/') { "path and that the share is mounted" } else { "URL" }
     )]
     NotABackup { directory: String },
+    #[error(
+        "{directory}/trine-backup is {state}; restores work without it. On the directory's cluster, `trine backup create --to {directory}` writes it again"
+    )]
+    NoMarker { directory: String, state: &'static str },
+    #[error(
+        "{directory} lies inside the backup directory {outer}, whose cluster removes files there; choose a folder beside it"
+    )]
+    Nested { directory: String, outer: String },
+    #[error(
+        "another cluster with this id has used {directory}; stop one of the two for good, and run `trine backup resume --confirm-cluster {cluster}` on the other"
+    )]
+    Halted { directory: String, cluster: String },
+    #[error(
+        "two clusters with one id have used {directory}, so its newest data may be those of the copy. Run `trine backup resume` and make a backup on the right cluster, or restore with `--at`; the available times are {available}"
+    )]
+    Forked { directory: String, available: String },
+    #[error(
+        "the logs around backup {backup} are those of two clusters with one id; restore the exact time of a backup with `--at`, such as {time}"
+    )]
+    Mixed { backup: String, time: String },
     #[error("{directory} has no backup yet; make one with `trine backup create`")]
     Empty { directory: String },
     #[error("{directory} has the backups of cluster {cluster}; give this cluster a directory of its own")]
@@ -111,6 +131,7 @@ impl BackupError {
             Self::NoDirectory
                 | Self::Relative { .. }
                 | Self::NotABackup { .. }
+                | Self::Nested { .. }
                 | Self::Url(_)
                 | Self::NoObjectStore { .. }
                 | Self::SeveralClusters { .. }
@@ -126,7 +147,14 @@ impl BackupError {
 
     /// Whether the directory as a whole cannot be used. That says nothing about a file, so it never counts as damage.
     pub(crate) fn is_outage(&self) -> bool {
-        matches!(self, Self::Bucket { .. } | Self::NotABackup { .. } | Self::NoObjectStore { .. })
+        matches!(
+            self,
+            Self::Bucket { .. }
+                | Self::NotABackup { .. }
+                | Self::NoMarker { .. }
+                | Self::Halted { .. }
+                | Self::NoObjectStore { .. }
+        )
     }
 
     /// Fails at an outage. Leaves any other outcome to a caller that can go on without the file.

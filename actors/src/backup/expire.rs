@@ -71,25 +71,46 @@ impl Directory {
         let Some(newest) = listing.backups.last().cloned() else { return Ok(0) };
         let old = &listing.backups[..listing.backups.partition_point(|backup| backup.time_ms < before_ms)];
         let pins = self.map(old, |backup| self.written_at(&backup.id, PIN))?;
-        let pinned = pins.iter().position(|pin| pin.is_some_and(|at| at.elapsed().unwrap_or_default() < PIN_KEEP));
+        // Both times are those of the storage, so no node's clock ends a pin.
+        let now = self.written_at(&newest.id, CATALOGUE)?;
+        let pinned = pins.iter().position(|pin| pin.is_some_and(|at| Some(at + PIN_KEEP) > now));
         let before_ms = pinned.map_or(before_ms, |index| old[index].time_ms);
         let expired: Vec<_> = listing
             .backups
             .extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id && Some(&old.id) != sound)
             .collect();
-        expired.iter().try_for_each(|old| self.remove(&self.catalogue(&old.id)))?;
+        expired.iter().try_for_each(|old| self.withdraw(&old.id))?;
         if let Some((_, error)) = listing.unreadable.pop() {
             return Err(error);
         }
 
         // Archivers go on meanwhile. The old files are listed first, so the search for needed files sees each of them.
-        let mut unneeded = self.files_before(&newest)?;
-        self.spare_needed(&listing, &newest, &mut unneeded)?;
+        let mut unneeded = self.of(&newest).files_before(&newest)?;
+        self.of(&newest).spare_needed(&listing, &newest, &mut unneeded)?;
         self.map(&Vec::from_iter(unneeded), |path| self.remove(path))?;
-        let mut folders = self.names(&self.backups())?;
+        let mut folders = self.backup_ids()?;
         folders.retain(|id| listing.backups.binary_search_by_key(&id, |backup| &backup.id).is_err());
         self.map(&folders, |id| self.remove_folder(&self.backups().join(id)))?;
+        self.remove_former_archives(&listing)?;
         Ok(expired.len())
+    }
+
+    /// The archive of a former history goes with its last backup.
+    fn remove_former_archives(&self, listing: &Listing) -> Result<(), BackupError> {
+        if self.history() == 0 {
+            return Ok(());
+        }
+        let later = self.names(&self.histories())?.into_iter().filter_map(|name| u64::from_str_radix(&name, 16).ok());
+        for former in later.chain([0]).map(|history| self.in_history(history)) {
+            if former != *self && listing.backups.iter().all(|backup| self.of(backup) != former) {
+                let dirs = match former.history() {
+                    0 => vec![former.logs(), former.tails(), former.deletions(), former.tables()],
+                    _ => vec![former.archive()],
+                };
+                dirs.iter().try_for_each(|dir| self.remove_tree(dir))?;
+            }
+        }
+        Ok(())
     }
 
     /// The files outside of `backups/` that are older than a backup's catalogue.
@@ -108,7 +129,8 @@ impl Directory {
                 };
                 file.modified.zip(cut).is_some_and(|(written, cut)| written + keep < cut)
             });
-            Ok(Vec::from_iter(old.map(|file| dir.join(file.name))))
+            // A folder here is not Trine's, or is another cluster's backup directory.
+            Ok(Vec::from_iter(old.map(|file| dir.join(file.name)).filter(|path| !path.is_dir())))
         })?;
         Ok(old.into_iter().flatten().collect())
     }
@@ -138,7 +160,9 @@ impl Directory {
         for (mark, logs) in newest.marks.iter().zip(self.map(&newest.marks, |mark| self.log_files(mark.shard))?) {
             logs.into_iter().filter(|file| file.end > mark.index + 1).for_each(|file| spare(self.log(file)));
         }
-        self.table_times()?.into_iter().filter(|ms| *ms >= newest.time_ms).for_each(|ms| spare(self.tables_at(ms)));
+        // A table whose name was corrected is in no catalogue.
+        let since_ms = listing.backups.first().map_or(0, |oldest| oldest.time_ms);
+        self.table_times()?.into_iter().filter(|ms| *ms >= since_ms).for_each(|ms| spare(self.tables_at(ms)));
         Ok(())
     }
 }

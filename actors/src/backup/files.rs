@@ -56,7 +56,7 @@ impl Directory {
         let Some(bucket) = self.bucket() else {
             let Some((mut file, bytes)) = disk::open(path)? else {
                 // A share that is not mounted has lost no object.
-                return if is_object(path) { self.cluster().map(|_| None) } else { Ok(None) };
+                return if is_object(path) { self.check_present().map(|()| None) } else { Ok(None) };
             };
             if part.start > 0 {
                 file.seek(SeekFrom::Start(part.start)).map_err(BackupError::io("read", path))?;
@@ -65,7 +65,7 @@ impl Directory {
         };
         let opened = bucket.open_part(&self.key(path), part.clone()).map_err(|error| {
             // Such an object must not hold up all others, and no later backup may reuse it.
-            match error.may_concern_one_object() && path != self.marker() && self.cluster().is_ok() {
+            match error.may_concern_one_object() && path != self.marker() && self.check_present().is_ok() {
                 true => BackupError::damaged(path, error),
                 false => BackupError::bucket("read", path)(error),
             }
@@ -77,7 +77,7 @@ impl Directory {
             }
             None if path == self.marker() => Ok(None),
             // A store that has started without its volume lacks every file, and none of them is lost.
-            None => self.cluster().map(|_| None),
+            None => self.check_present().map(|()| None),
         }
     }
 
@@ -150,6 +150,12 @@ impl Directory {
     pub(crate) fn remove(&self, path: &Path) -> Result<(), BackupError> {
         let Some(bucket) = self.bucket() else { return disk::remove(path) };
         bucket.remove(&self.key(path)).map_err(BackupError::bucket("remove", path))
+    }
+
+    /// Removes a file so that no power cut brings it back.
+    pub(crate) fn remove_durably(&self, path: &Path) -> Result<(), BackupError> {
+        self.remove(path)?;
+        path.parent().filter(|dir| self.bucket().is_none() && dir.is_dir()).map_or(Ok(()), disk::sync)
     }
 
     /// Removes a folder with its files.

@@ -11,23 +11,25 @@ use super::node_tails::NodeTails;
 use super::pins::{Notes, Pin};
 use super::tail::Tail;
 use super::verified::Verified;
-use crate::meta::Tier;
+use crate::meta::{Ticket, Tier};
 
 /// Has the fields of all documents of a directory.
 pub(crate) const CATALOGUE: &str = r#"trine-backup level 2
-{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b","logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500],"last":"a","keys":["objects/0/1-logs-0-0"],"unused":{"a":{"round":1,"time_ms":2}},"damaged":["b"],"splits":[{"child":1,"at":9,"index":21,"time_ms":5}]}
+{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b","logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500],"history":7,"last":"a","keys":["objects/0/1-logs-0-0"],"unused":{"a":{"round":1,"time_ms":2}},"damaged":["b"],"splits":[{"child":1,"at":9,"index":21,"time_ms":5}]}
 "#;
 
 pub(crate) fn catalogue(bytes: &[u8]) {
     let document = [bytes, format!("{:08x}\n", crc32fast::hash(bytes)).as_bytes()].concat();
     if let Ok(backup) = decode_document::<Catalogue>(Path::new("catalogue"), &document) {
-        let (directory, cluster, unreadable) = Default::default();
-        drop(Listing { directory, cluster, backups: vec![backup], unreadable }.available(0));
+        let (directory, cluster, unreadable, problems) = Default::default();
+        drop(Listing { directory, cluster, backups: vec![backup], unreadable, problems }.available(0));
     }
     drop(decode_document::<Verified>(Path::new("verified"), &document));
     drop(decode_document::<Pin>(Path::new("pin"), &document));
     drop(decode_document::<Notes>(Path::new("unused"), &document));
-    std::hint::black_box(str::from_utf8(bytes).map(|name| (Object::round_of(name), Tier::round_of(name))).ok());
+    std::hint::black_box(
+        str::from_utf8(bytes).map(|name| (Object::round_of(name), Tier::round_of(name), Ticket::parse(name))).ok(),
+    );
     drop(Tail::decode(Path::new("tail"), &[&document, bytes].concat()));
 }
 

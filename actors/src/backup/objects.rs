@@ -169,7 +169,7 @@ impl Directory {
 
     /// Makes a backup cease to exist. The next expiry removes its files.
     pub(crate) fn withdraw(&self, backup: &str) -> Result<(), BackupError> {
-        self.remove(&self.catalogue(backup))
+        self.remove_durably(&self.catalogue(backup))
     }
 }
 

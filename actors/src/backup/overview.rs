@@ -20,12 +20,12 @@ pub struct Overview {
 
 impl Directory {
     pub(crate) fn overview(&self) -> Result<Overview, BackupError> {
-        let (listing, mut damaged) = (self.list()?, self.damaged_files()?);
+        let (mut listing, mut damaged) = (self.dated_list(None)?, self.damaged_files()?);
         let (mut backups, mut is_last_damaged) = (listing.summaries(), false);
         for (summary, backup) in backups.iter_mut().zip(&listing.backups).filter(|_| !damaged.is_empty()) {
             let (mut cut, mut logs) = (Verification::new(self), Verification::new(self));
             cut.add_cut(backup)?;
-            logs.add_logs(&backup.logs, &backup.tables);
+            logs.add_logs(&self.of(backup), &backup.logs, &backup.tables);
             if is_last_damaged || logs.has_any(&damaged) {
                 summary.restorable_from_ms = summary.time_ms;
             }
@@ -34,11 +34,17 @@ impl Directory {
         }
         let mut archived_until_ms = None;
         if let Some(newest) = listing.backups.last().filter(|_| !is_last_damaged) {
-            match BackupError::unless_outage(self.archive_behind(newest))? {
-                Ok(archive) if archive.logs.iter().any(|file| damaged.contains(&self.log(*file))) => {}
+            match BackupError::unless_outage(self.of(newest).archive_behind(newest))? {
+                Ok(archive) if archive.logs.iter().any(|file| damaged.contains(&self.of(newest).log(*file))) => {}
                 Ok(archive) => archived_until_ms = Some(archive.until_ms).filter(|ms| *ms > newest.time_ms),
                 Err(error) => damaged.extend(error.file().map(ToOwned::to_owned)),
             }
+        }
+        if let Some(newest) = listing.backups.last()
+            && self.of(newest).writers()?.1
+        {
+            let available = listing.available(archived_until_ms.unwrap_or(0));
+            listing.problems.push(BackupError::Forked { directory: self.name(), available });
         }
         let damaged_files = damaged.iter().take(NAMED_MAX).map(|path| path.display().to_string()).collect();
         Ok(Overview { listing, backups, archived_until_ms, damaged_files })

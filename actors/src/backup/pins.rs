@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use trine_store::objects::OBJECTS_DIR;
 
 use super::catalogue::Catalogue;
-use super::directory::Directory;
+use super::directory::{Directory, FOLDERS};
 use super::error::BackupError;
 use crate::host::level::Level;
 use crate::meta::Tier;
@@ -102,20 +102,15 @@ impl Directory {
     }
 
     /// Fails unless the folder belongs to a cluster that is gone, and no other cluster needs it.
-    pub(crate) fn check_abandoned(&self) -> Result<(), BackupError> {
-        self.cluster()?;
+    pub(crate) fn check_abandoned(&self, now_ms: u64) -> Result<(), BackupError> {
+        self.check_present()?;
         let in_use = |reason: String| Err(BackupError::InUse { directory: self.name(), reason });
         if let Some(cluster) = self.pins()?.first() {
             return in_use(format!("cluster {cluster} has a pin there; see `trine admin tier unpin --help`"));
         }
-        let newest = self.names(&self.backups())?.pop().map(|id| self.backups().join(id));
-        for dir in newest.into_iter().chain([self.root().join(SWEEPS)]) {
-            if self
-                .entries(&dir)?
-                .iter()
-                .filter_map(|file| file.modified)
-                .any(|at| at.elapsed().unwrap_or_default() < QUIET_MIN)
-            {
+        let newest = self.backup_ids()?.pop().map(|id| self.backups().join(id));
+        for dir in newest.into_iter().chain([SWEEPS, super::forks::WRITERS].map(|name| self.root().join(name))) {
+            if self.written_times(&dir)?.any(|ms| Duration::from_millis(now_ms.saturating_sub(ms)) < QUIET_MIN) {
                 return in_use(
                     "its cluster has written to it in the last week; stop that cluster, and wait a week".to_owned(),
                 );
@@ -125,18 +120,19 @@ impl Directory {
     }
 
     /// Removes an abandoned folder. Its marker goes last, so that another call can go on after a failure.
-    pub(crate) fn forget(&self) -> Result<(), BackupError> {
-        self.check_abandoned()?;
+    pub(crate) fn forget(&self, now_ms: u64) -> Result<(), BackupError> {
+        self.check_abandoned(now_ms)?;
+        // Without its catalogues, only the marker shows that this is a backup directory.
+        self.claim(&self.author("")?, Level::THIRD)?;
         // A restore that has passed its check of the catalogue has written its pin.
-        self.map(&self.names(&self.backups())?, |id| self.withdraw(id))?;
-        self.check_abandoned()?;
-        let own = [OBJECTS_DIR, SWEEPS, PINS, NOTES, super::verified::FILE].map(|name| self.root().join(name));
-        let of_backups = [self.backups(), self.blocks(), self.logs(), self.tails(), self.deletions(), self.tables()];
-        own.iter().chain(&of_backups).try_for_each(|path| self.remove_tree(path))?;
+        self.map(&self.backup_ids()?, |id| self.withdraw(id))?;
+        self.check_abandoned(now_ms)?;
+        let mut names = FOLDERS.into_iter().chain([NOTES, super::verified::FILE]);
+        names.try_for_each(|name| self.remove_tree(&self.root().join(name)))?;
         self.remove(&self.marker())
     }
 
-    fn remove_tree(&self, dir: &Path) -> Result<(), BackupError> {
+    pub(super) fn remove_tree(&self, dir: &Path) -> Result<(), BackupError> {
         if self.bucket().is_some() {
             let (files, folders): (Vec<_>, Vec<_>) =
                 self.entries(dir)?.into_iter().partition(|entry| entry.modified.is_some());

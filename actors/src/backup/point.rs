@@ -6,18 +6,20 @@ use std::path::Path;
 use trine_store::entry::{Stamp, split_of};
 use trine_store::model::{Signal, Slot};
 use trine_store::objects::Objects;
-use trine_store::shard::{BlockEntry, Manifest, Replay, ReplayError, ShardConfig};
+use trine_store::shard::{ArchivedLog, BlockEntry, Manifest, Replay, ReplayError, ShardConfig};
 use trine_store::slots::SlotRange;
 
 use super::catalogue::{Catalogue, Listing, time_text};
+use super::dates::SLACK_MS;
 use super::directory::Directory;
 use super::error::BackupError;
 use super::objects::is_object;
 use super::tail::{Archive, Stretch};
+use super::timeline::{MATCH_MS, Stamps, Timeline};
 use super::verify::{Meter, Verification};
 use crate::error::chain;
 use crate::host::level::Level;
-use crate::meta::{Export, MetaState};
+use crate::meta::{Export, MetaState, RestoreRoute};
 
 /// Bytes that are read back before a restore begins. Damage in the rest shows while the cluster fills up.
 const CHECKED_BYTES_MAX: u64 = 1 << 30;
@@ -42,6 +44,8 @@ pub(crate) struct Point {
     logs: Logs,
     /// Unix ms.
     pub(crate) at_ms: u64,
+    /// Without it, a shard stops at its first later stamp, as the releases below level 4 do.
+    route: Option<RestoreRoute>,
 }
 
 /// The way from a backup to a time.
@@ -61,7 +65,7 @@ pub(crate) struct CheckedPoint {
     pub(crate) tables: Export,
     /// A sentence for each block that a shard will lack.
     pub(crate) missing: Vec<String>,
-    pub(crate) warning: Option<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Point {
@@ -70,24 +74,86 @@ impl Point {
         let check = |at_ms: Option<u64>, warning: Option<String>| -> Result<CheckedPoint, BackupError> {
             let point = Self::find(directory, at_ms)?;
             point.check_level(level)?;
+            let mut warnings = point.check_origin(wish)?;
+            warnings.extend(warning);
             let tables = point.tables()?;
             let missing = point.check(&tables.state, wish.allows_missing)?;
-            Ok(CheckedPoint { point, tables, missing, warning })
+            Ok(CheckedPoint { point, tables, missing, warnings })
         };
-        let archive = [directory.tails(), directory.logs(), directory.tables()];
+        let archive = [directory.tails(), directory.logs(), directory.tables(), directory.histories()];
         let is_archived = |file: &Path| archive.iter().any(|dir| file.starts_with(dir));
         match check(wish.at_ms, None) {
             Err(error) if wish.at_ms.is_none() && error.file().is_some_and(is_archived) => {
                 let warning = format!("the restore ends at the newest backup, because {error}");
-                check(directory.list()?.backups.last().map(|newest| newest.time_ms), Some(warning))
+                check(directory.dated_list(None)?.backups.last().map(|newest| newest.time_ms), Some(warning))
             }
             checked => checked,
         }
     }
 
+    /// Fails if the restore would mix the data of two clusters, or choose between them. Returns warnings.
+    fn check_origin(&self, wish: &RestoreWish) -> Result<Vec<String>, BackupError> {
+        let mut warnings = Vec::new();
+        for backup in [&self.base].into_iter().chain(self.next()) {
+            if !matches!(self.logs, Logs::None) && self.directory.is_mixed(backup)? {
+                return Err(BackupError::Mixed { backup: backup.id.clone(), time: time_text(backup.time_ms) });
+            }
+            if backup.is_misdated() {
+                let time = time_text(backup.time_ms);
+                warnings.push(format!("a wrong clock has dated backup {}; it was made at {time}", backup.id));
+            }
+        }
+        if self.directory.is_forked(&self.base)? {
+            if wish.at_ms.is_none() {
+                let available = self.directory.dated_list(None)?.available(self.at_ms);
+                return Err(BackupError::Forked { directory: self.directory.name(), available });
+            }
+            warnings.push(
+                "two clusters with one id have used the directory. Data and deletions since the disks were copied may be \
+                 those of the copy, and deletions since the halt are not repeated"
+                    .to_owned(),
+            );
+        }
+        match self.directory.cluster() {
+            Err(lost @ BackupError::NoMarker { .. }) => warnings.push(lost.to_string()),
+            read => drop(read?),
+        }
+        Ok(warnings)
+    }
+
+    fn next(&self) -> Option<&Catalogue> {
+        if let Logs::Listed(next) = &self.logs { Some(next) } else { None }
+    }
+
+    /// Fixes the files and entries that the replicas read.
+    pub(crate) fn route(&self) -> RestoreRoute {
+        let (ends, ceiling_ms) = match &self.logs {
+            Logs::None => Default::default(),
+            Logs::Listed(next) => (
+                next.marks.iter().map(|mark| (mark.shard, mark.index + 1)).collect(),
+                next.time_ms.saturating_add(SLACK_MS),
+            ),
+            Logs::Behind(archive) => (archive.ends.clone(), archive.ceiling_ms),
+        };
+        let next = self.next().map(|next| next.id.clone());
+        RestoreRoute { base: self.base.id.clone(), base_ms: self.base.time_ms, next, ends, ceiling_ms }
+    }
+
+    /// Finds the point of a restore that has begun at level 4 or later, for [`Self::shard`].
+    pub(crate) fn on_route(directory: &Directory, at_ms: u64, route: RestoreRoute) -> Result<Self, BackupError> {
+        let read = |id| directory.read_catalogue(id)?.ok_or_else(|| BackupError::missing(&directory.catalogue(id)));
+        let base = Catalogue { time_ms: route.base_ms, ..read(&route.base)? };
+        let logs = match &route.next {
+            Some(next) => Logs::Listed(read(next)?),
+            None if route.ends.is_empty() => Logs::None,
+            None => Logs::Behind(Archive::default()),
+        };
+        Ok(Self { directory: directory.of(&base), base, logs, at_ms, route: Some(route) })
+    }
+
     /// Finds a time, or the newest one.
     pub(crate) fn find(directory: &Directory, at_ms: Option<u64>) -> Result<Self, BackupError> {
-        let mut listing = directory.list()?;
+        let mut listing = directory.dated_list(at_ms)?;
         let unreadable = listing.unreadable.pop();
         // A backup that cannot be read may be the one that is meant.
         let is_hidden =
@@ -95,11 +161,22 @@ impl Point {
         let Some(newest) = listing.backups.last().filter(|newest| !is_hidden(newest)) else {
             return Err(unreadable.map_or(BackupError::Empty { directory: directory.name() }, |(_, error)| error));
         };
-        let point = |(base, logs), at_ms| Ok(Self { directory: directory.clone(), base, logs, at_ms });
+        let point = |(base, logs), at_ms| Ok(Self { directory: directory.of(&base), base, logs, at_ms, route: None });
         if let Some((found, at_ms)) = at_ms.and_then(|at_ms| listed(&listing, at_ms)).zip(at_ms) {
             return point(found, at_ms);
         }
-        let archive = directory.archive_behind(newest)?;
+        // The archive of a former history also goes on behind its last backup.
+        if let Some(at_ms) = at_ms
+            && let Some([last, next]) = listing.backups.windows(2).rfind(|pair| pair[0].time_ms < at_ms)
+            && last.history != next.history
+            && at_ms < next.time_ms
+        {
+            let archive = directory.of(last).archive_behind(last)?;
+            if at_ms <= archive.until_ms {
+                return point((last.clone(), Logs::Behind(archive)), at_ms);
+            }
+        }
+        let archive = directory.of(newest).archive_behind(newest)?;
         match at_ms.unwrap_or(archive.until_ms) {
             at_ms if at_ms == newest.time_ms => point((newest.clone(), Logs::None), at_ms),
             at_ms if (newest.time_ms..=archive.until_ms).contains(&at_ms) => {
@@ -119,7 +196,7 @@ impl Point {
         let Some(backup) = behind else { return Self::find(&directory, Some(at_ms)) };
         let base =
             directory.read_catalogue(backup)?.ok_or_else(|| BackupError::missing(&directory.catalogue(backup)))?;
-        Ok(Self { directory, base, logs: Logs::Behind(Archive::default()), at_ms })
+        Ok(Self { directory, base, logs: Logs::Behind(Archive::default()), at_ms, route: None })
     }
 
     /// Whether the time lies behind the newest backup.
@@ -134,6 +211,9 @@ impl Point {
             Logs::Listed(next) => (next, next.level.max(self.base.level)),
             Logs::Behind(_) => (&self.base, self.base.level.max(Level::THIRD.number())),
         };
+        // Only a route leads the replicas to a backup with a wrong date.
+        let is_misdated = self.base.is_misdated() || backup.is_misdated();
+        let level = if is_misdated { level.max(Level::FOURTH.number()) } else { level };
         match level > cluster.number() {
             true => Err(BackupError::AboveCluster { backup: backup.id.clone(), level, cluster }),
             false => Ok(()),
@@ -147,8 +227,8 @@ impl Point {
         verification.add_cut(&self.base)?;
         match &self.logs {
             Logs::None => {}
-            Logs::Listed(next) => verification.add_logs(&next.logs, &next.tables),
-            Logs::Behind(archive) => verification.add_logs(&archive.logs, &[]),
+            Logs::Listed(next) => verification.add_logs(&self.directory, &next.logs, &next.tables),
+            Logs::Behind(archive) => verification.add_logs(&self.directory, &archive.logs, &[]),
         }
         verification.run(&Meter::new(0), CHECKED_BYTES_MAX)?;
         let mut damaged = BTreeMap::new();
@@ -173,21 +253,25 @@ impl Point {
     /// The metadata with the slots and tables of the time.
     fn tables(&self) -> Result<Export, BackupError> {
         let base = self.directory.read_export(&self.directory.metadata(&self.base.id))?;
-        let (places, since, times) = match &self.logs {
+        let mut times = self.directory.dated_tables()?;
+        times.retain(|(time_ms, _)| *time_ms >= self.base.time_ms);
+        let (places, since) = match &self.logs {
             Logs::None => return Ok(base),
             Logs::Listed(next) => {
                 let MetaState { places, splits, .. } =
                     self.directory.read_export(&self.directory.metadata(&next.id))?.state;
-                (places, splits.done.into_iter().skip(base.state.splits.done.len()).collect(), next.tables.clone())
+                let mut since = Vec::from_iter(splits.done.into_iter().skip(base.state.splits.done.len()));
+                // A restore cannot pass a split that it takes for a later one. So a split with a wrong stamp comes first.
+                let limit_ms = next.time_ms.saturating_add(SLACK_MS);
+                since.iter_mut().filter(|split| split.time_ms > limit_ms).for_each(|split| split.time_ms = 0);
+                (places, since)
             }
             Logs::Behind(archive) => {
-                let mut times = self.directory.table_times()?;
-                times.retain(|time_ms| *time_ms >= self.base.time_ms);
                 let newest = times
                     .last()
-                    .map(|time_ms| self.directory.read_export(&self.directory.tables_at(*time_ms)))
+                    .map(|(_, named_ms)| self.directory.read_export(&self.directory.tables_at(*named_ms)))
                     .transpose()?;
-                (newest.as_ref().unwrap_or(&base).state.places.clone(), archive.splits.clone(), times)
+                (newest.as_ref().unwrap_or(&base).state.places.clone(), archive.splits.clone())
             }
         };
         let mut slots = base.state.slots.clone();
@@ -198,8 +282,8 @@ impl Point {
                 slots.insert(at, (split.at, split.child));
             }
         }
-        let mut export = match times.iter().rfind(|time_ms| **time_ms <= self.at_ms) {
-            Some(time_ms) => self.directory.read_export(&self.directory.tables_at(*time_ms))?,
+        let mut export = match times.iter().rfind(|(time_ms, _)| *time_ms <= self.at_ms) {
+            Some((_, named_ms)) => self.directory.read_export(&self.directory.tables_at(*named_ms))?,
             None => base,
         };
         // The later table of spread streams has the places of all restored lines.
@@ -213,8 +297,13 @@ impl Point {
         let base = self.directory.read_export(&self.directory.metadata(&self.base.id))?.state;
         let shard = base.shard_of(Slot(slots.first));
         let manifest = self.directory.read_manifest(&self.base.id, shard)?;
-        let mut walk =
-            Walk { replay: Replay::new(dir, config, manifest), shard, has: base.slots_of(shard), wanted: slots };
+        let mut walk = Walk {
+            replay: Replay::new(dir, config, manifest),
+            shard,
+            has: base.slots_of(shard),
+            wanted: slots,
+            time_ms: self.base.time_ms,
+        };
         while self.follow(&mut walk, dir)? {}
         if walk.has != Some(slots) {
             return Err(BackupError::damaged(
@@ -231,7 +320,7 @@ impl Point {
     /// Applies one shard's log. Returns whether the walk goes on in the log of a new shard.
     fn follow(&self, walk: &mut Walk, dir: &Path) -> Result<bool, BackupError> {
         let shard = walk.shard;
-        let (files, tail) = match &self.logs {
+        let (mut files, tail): (Vec<_>, _) = match &self.logs {
             Logs::None => return Ok(false),
             Logs::Listed(next) => (next.logs.iter().copied().filter(|file| file.shard == shard).collect(), None),
             Logs::Behind(_) => {
@@ -240,15 +329,28 @@ impl Point {
                 (files, tail)
             }
         };
-        for log in files.into_iter().map(|file| self.directory.read_log(file)).chain(tail.map(Ok)) {
+        let end = self.route.as_ref().and_then(|route| route.ends.get(&shard).copied()).unwrap_or(u64::MAX);
+        files.retain(|file| file.first < end);
+        let logs = || files.iter().map(|file| self.directory.read_log(*file)).chain(tail.clone().map(Ok));
+        let timeline = self.timeline(walk, logs(), end)?;
+        for log in logs() {
             let log = log?;
-            let applied = walk.replay.index();
-            for (index, entry) in log.entries().filter(|(index, _)| *index > applied) {
+            let wanted = walk.replay.index() + 1..end;
+            for (index, entry) in log.entries().filter(|(index, _)| wanted.contains(index)) {
                 let split = split_of(entry).filter(|split| Some(split.before) == walk.has);
+                let stamp_ms = Stamp::read(entry).map(|stamp| stamp.time_ms);
+                walk.time_ms = stamp_ms.map_or(walk.time_ms, |ms| timeline.time_ms(index, ms));
                 // A split that the slots of the time show is applied, whatever another leader's clock said before it.
-                let is_late = Stamp::read(entry).is_some_and(|stamp| stamp.time_ms > self.at_ms);
-                if walk.has == Some(walk.wanted) && is_late {
+                if walk.has == Some(walk.wanted) && stamp_ms.is_some() && walk.time_ms > self.at_ms {
                     return Ok(false);
+                }
+                if let Some(stamp_ms) =
+                    split.and(stamp_ms).filter(|ms| *ms > self.at_ms && walk.has == Some(walk.wanted))
+                {
+                    let time = time_text(stamp_ms);
+                    let reason = format!("a wrong clock has dated a split of shard {shard}; restore {time} or later");
+                    let is_near = stamp_ms - walk.time_ms <= MATCH_MS as u64;
+                    return if is_near { Ok(false) } else { Err(BackupError::damaged(&self.directory.logs(), reason)) };
                 }
                 if walk.has == Some(walk.wanted) && split.is_some() {
                     return self.end_early(shard);
@@ -263,7 +365,32 @@ impl Point {
                 walk.has = Some(split.kept());
             }
         }
-        self.end_early(shard)
+        if self.route.is_some() { Ok(false) } else { self.end_early(shard) }
+    }
+
+    /// Reads a shard's stamps up to the end of the route, because only later entries show that a stamp is wrong.
+    fn timeline(
+        &self,
+        walk: &Walk,
+        logs: impl Iterator<Item = Result<ArchivedLog, BackupError>>,
+        end: u64,
+    ) -> Result<Timeline, BackupError> {
+        let Some(route) = &self.route else { return Ok(Timeline::default()) };
+        let mut stamps = Stamps::new(walk.time_ms);
+        let mut next = walk.replay.index() + 1;
+        for log in logs {
+            let log = log?;
+            for (index, entry) in log.entries().filter(|(index, _)| (next..end).contains(index)) {
+                if let Some(stamp) = Stamp::read(entry) {
+                    stamps.push(index, stamp.time_ms);
+                }
+            }
+            next = next.max(log.end_index());
+        }
+        if next < end {
+            self.end_early(walk.shard)?;
+        }
+        Ok(stamps.finish(route.ceiling_ms))
     }
 
     /// Ends a walk that has met no later entry. Only a catalogue can vouch that nothing is missing then.
@@ -300,6 +427,8 @@ struct Walk {
     shard: u32,
     has: Option<SlotRange>,
     wanted: SlotRange,
+    /// Time of the last entry, Unix ms.
+    time_ms: u64,
 }
 
 fn failed(dir: &Path) -> impl FnOnce(ReplayError) -> BackupError {

@@ -7,6 +7,7 @@
 //! A leader replaces its shard's tail again and again. A time can be restored once every shard's archive has a later
 //! entry. Each replica then stops at the same entry, even while the old cluster adds more.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -15,11 +16,16 @@ use trine_store::entry::Stamp;
 use trine_store::shard::ArchivedLog;
 
 use super::catalogue::{Catalogue, LogFile};
+use super::dates::SLACK_MS;
 use super::directory::{Directory, decode_document, encode_document};
 use super::error::BackupError;
 use super::node_tails::NodeTails;
+use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::DoneSplit;
+
+/// The clock of the storage counts as right if it is this close to the last stamp of some shard.
+const STORAGE_SLACK_MS: u64 = 300_000;
 
 /// The newest entries of a shard's log, which are too few for a file of their own.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,9 +76,23 @@ pub(super) struct Stretch {
 pub(super) struct Archive {
     /// The newest time that can be restored, Unix ms.
     pub(super) until_ms: u64,
+    /// No entry was made after this time.
+    pub(super) ceiling_ms: u64,
+    /// The index behind the last entry of each shard.
+    pub(super) ends: BTreeMap<u32, u64>,
     pub(super) logs: Vec<LogFile>,
     /// A shard's own splits follow the one that has made it.
     pub(super) splits: Vec<DoneSplit>,
+}
+
+/// The end of one shard's archive. Times are Unix ms.
+struct Reach {
+    /// The last stamp, which may be wrong.
+    last_ms: Option<u64>,
+    /// A restore up to this time needs no entry.
+    unneeded_ms: u64,
+    /// Whether no gap lies before the tail.
+    is_whole: bool,
 }
 
 impl Directory {
@@ -108,15 +128,23 @@ impl Directory {
         let of_nodes = self.all_node_tails()?;
         while !left.is_empty() {
             let stretches = self.map(&std::mem::take(&mut left), |&(shard, first, unneeded_ms)| {
-                let Stretch { files, tail, splits } = self.stretch(shard, first, &of_nodes)?;
+                let Stretch { files, tail, mut splits } = self.stretch(shard, first, &of_nodes)?;
+                let is_whole = tail.is_some();
                 let last = tail.map(Ok).or_else(|| files.last().map(|file| self.read_log(*file))).transpose()?;
                 let entries = last.iter().flat_map(ArchivedLog::entries).filter(|(index, _)| *index >= first);
-                let last_ms =
-                    entries.filter_map(|(_, entry)| Stamp::read(entry)).last().map_or(0, |stamp| stamp.time_ms);
-                Ok((shard, files, splits, last_ms.saturating_sub(1).max(unneeded_ms)))
+                let last_ms = entries.filter_map(|(_, entry)| Stamp::read(entry)).last().map(|stamp| stamp.time_ms);
+                // A restore cannot pass a split that it takes for a later one. So a split with a wrong stamp comes first.
+                let limit_ms = last_ms.filter(|_| is_whole).map_or(u64::MAX, |ms| ms.min(unix_ms()) + SLACK_MS);
+                splits
+                    .iter_mut()
+                    .filter(|split| split.time_ms > limit_ms)
+                    .for_each(|split| split.time_ms = unneeded_ms);
+                let end = last.map_or(first, |log| log.end_index().max(first));
+                Ok((shard, end, files, splits, Reach { last_ms, unneeded_ms, is_whole }))
             })?;
-            for (shard, files, splits, reached_ms) in stretches {
-                reached.push(reached_ms);
+            for (shard, end, files, splits, reach) in stretches {
+                reached.push(reach);
+                archive.ends.insert(shard, end);
                 archive.logs.extend(files);
                 for TailSplit { child, at, index, time_ms } in splits {
                     archive.splits.push(DoneSplit { shard, child, at, time_ms });
@@ -124,7 +152,18 @@ impl Directory {
                 }
             }
         }
-        archive.until_ms = reached.into_iter().min().unwrap_or(0).max(backup.time_ms);
+        let written_ms = self.written_times(&self.tails())?.max().unwrap_or(0).min(unix_ms());
+        let is_storage_right =
+            reached.iter().filter_map(|reach| reach.last_ms).any(|ms| ms.abs_diff(written_ms) < STORAGE_SLACK_MS);
+        let stored_ms = if is_storage_right { written_ms + STORAGE_SLACK_MS } else { u64::MAX };
+        archive.ceiling_ms = stored_ms.min(unix_ms() + SLACK_MS);
+        let possible = backup.time_ms.saturating_sub(SLACK_MS)..=archive.ceiling_ms;
+        let until_ms = |reach: Reach| match reach.last_ms {
+            Some(ms) if possible.contains(&ms) => ms.saturating_sub(1).max(reach.unneeded_ms),
+            Some(_) if reach.is_whole => written_ms,
+            _ => reach.unneeded_ms,
+        };
+        archive.until_ms = reached.into_iter().map(until_ms).min().unwrap_or(0).max(backup.time_ms);
         Ok(archive)
     }
 }

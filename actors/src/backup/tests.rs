@@ -2,6 +2,8 @@
 
 mod behind;
 mod bucket;
+mod clocks;
+mod owners;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -169,7 +171,7 @@ fn a_directory_of_another_cluster_or_level_is_refused_by_name() {
     fs::write(directory.catalogue(&id_of(3_000)), format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes()))).unwrap();
     assert!(matches!(Point::find(&directory, None), Err(BackupError::NewerLevel { level: 99, .. })));
     fs::remove_file(root.path().join("trine-backup")).unwrap();
-    assert!(matches!(directory.check_for("c"), Err(BackupError::NotABackup { .. })));
+    assert!(matches!(directory.cluster(), Err(BackupError::NoMarker { .. })));
 }
 
 #[test]

@@ -62,8 +62,8 @@ impl Meter {
 #[derive(Clone, Copy, Debug)]
 enum Content {
     Block { crc: u32, bytes: u64 },
-    Log(LogFile),
-    Tail { shard: u32 },
+    Log { history: u64, file: LogFile },
+    Tail { history: u64, shard: u32 },
     NodeTails,
     Deletion,
     Export,
@@ -93,12 +93,18 @@ impl<'d> Verification<'d> {
         for backup in listing.backups.iter().filter(|backup| is_wanted(&backup.id)) {
             all.add_cut(backup)?;
             if listing.previous(backup).is_some() {
-                all.add_logs(&backup.logs, &backup.tables);
+                all.add_logs(&directory.of(backup), &backup.logs, &backup.tables);
             }
         }
+        if let Some(newest) = listing.backups.iter().rfind(|backup| is_wanted(&backup.id))
+            && directory.is_forked(newest)?
+        {
+            all.damage.push(BackupError::Forked { directory: directory.name(), available: listing.available(0) });
+        }
+        all.damage.extend(listing.problems);
         all.damage.extend(listing.unreadable.into_iter().filter(|(id, _)| is_wanted(id)).map(|(_, error)| error));
         if only.is_none() {
-            all.add_unlisted()?;
+            all.add_unlisted(&listing.backups.last().map_or_else(|| directory.clone(), |newest| directory.of(newest)))?;
             all.has_all_damaged = true;
         }
         Ok(all)
@@ -129,28 +135,31 @@ impl<'d> Verification<'d> {
     }
 
     /// Adds archived logs, and the tables of these times.
-    pub(super) fn add_logs(&mut self, logs: &[LogFile], tables: &[u64]) {
-        self.files.extend(logs.iter().map(|file| (self.directory.log(*file), Content::Log(*file))));
-        self.files.extend(tables.iter().map(|time_ms| (self.directory.tables_at(*time_ms), Content::Export)));
+    pub(super) fn add_logs(&mut self, archive: &Directory, logs: &[LogFile], tables: &[u64]) {
+        self.files.extend(
+            logs.iter().map(|file| (archive.log(*file), Content::Log { history: archive.history(), file: *file })),
+        );
+        self.files.extend(tables.iter().map(|time_ms| (archive.tables_at(*time_ms), Content::Export)));
     }
 
     /// Adds the files that no catalogue names.
-    fn add_unlisted(&mut self) -> Result<(), BackupError> {
-        let (directory, blocks) = (self.directory, self.directory.blocks());
+    fn add_unlisted(&mut self, directory: &Directory) -> Result<(), BackupError> {
+        let blocks = directory.blocks();
         for name in directory.names(&blocks)? {
             self.files
                 .extend(parse_name(&name).map(|(_, (crc, bytes))| (blocks.join(&name), Content::Block { crc, bytes })));
         }
         for shard in directory.names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
-            self.add_logs(&directory.log_files(shard)?, &[]);
+            self.add_logs(directory, &directory.log_files(shard)?, &[]);
         }
         for name in directory.names(&directory.tails())? {
             let of_node = name.starts_with(super::node_tails::PREFIX).then_some(Content::NodeTails);
-            let content = name.parse().ok().map(|shard| Content::Tail { shard }).or(of_node);
+            let content =
+                name.parse().ok().map(|shard| Content::Tail { history: directory.history(), shard }).or(of_node);
             self.files.extend(content.map(|content| (directory.tails().join(name), content)));
         }
         self.files.extend(directory.deletion_files(0)?.into_iter().map(|path| (path, Content::Deletion)));
-        self.add_logs(&[], &directory.table_times()?);
+        self.add_logs(directory, &[], &directory.table_times()?);
         Ok(())
     }
 
@@ -221,9 +230,12 @@ impl<'d> Verification<'d> {
         let directory = self.directory;
         match content {
             Content::Block { crc, bytes } => directory.check_block(path, (crc, bytes), meter),
-            Content::Log(file) => directory.read_log(file).map(drop),
+            Content::Log { history, file } => directory.in_history(history).read_log(file).map(drop),
             // A leader may replace the file during the first read, which NFS reports as an error.
-            Content::Tail { shard } => directory.read_tail(shard).or_else(|_| directory.read_tail(shard)).map(drop),
+            Content::Tail { history, shard } => {
+                let read = || directory.in_history(history).read_tail(shard);
+                read().or_else(|_| read()).map(drop)
+            }
             Content::NodeTails => directory.read_node_tails(path).map(drop),
             Content::Deletion => directory.read_entries(path).map(drop),
             Content::Export => directory.read_export(path).map(drop),

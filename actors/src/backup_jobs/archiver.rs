@@ -23,10 +23,9 @@ use trine_store::entry::encode_raise;
 use trine_store::shard::ArchivedLog;
 use trine_store::slots::{PastSplit, Share};
 
-use super::blocking;
+use super::{admit, blocking};
 use crate::backup::{BackupError, Directory, NodeTails, Tail, TailSplit, Verified};
 use crate::context::NodeContext;
-use crate::host::clock::unix_ms;
 use crate::host::device::WalDevice;
 use crate::host::level::Level;
 use crate::meta::{Export, MetaState, encode_export};
@@ -81,7 +80,9 @@ impl Archiver {
                 seen = (news, Instant::now());
                 self.read_verified(&meta).await;
             }
-            let Some(directory) = meta.backups.archive(unix_ms()).map(|to| self.context.directory(to)) else {
+            // The replicas of the empty cluster are still open when a restore begins.
+            let to = meta.backups.archive(self.context.stamp_ms()).filter(|_| meta.open_restore().is_none());
+            let Some(directory) = to.map(|to| self.context.directory(to)) else {
                 self.context.work().backups.has_archive_failed = false;
                 continue;
             };
@@ -94,7 +95,7 @@ impl Archiver {
                 tails_at = Instant::now();
             }
             let done = async {
-                let directory = directory?;
+                let directory = directory?.in_history(meta.writers.history);
                 self.round(&directory, &mut tables).await?;
                 if are_tails_due { self.write_tails(&directory).await } else { Ok(()) }
             };
@@ -116,7 +117,7 @@ impl Archiver {
     /// A directory that cannot be read keeps its last result.
     async fn read_verified(&self, meta: &MetaState) {
         let to = meta.backups.plan.as_ref().map(|plan| self.context.directory(&plan.to));
-        let read = |to: Result<Directory, _>| to.and_then(|to| to.cluster().and_then(|_| to.verified()));
+        let read = |to: Result<Directory, _>| to.and_then(|to| to.check_present().and_then(|()| to.verified()));
         if let Ok(verified) = blocking(move || to.map_or(Ok(Verified::default()), read)).await {
             let health = &mut self.context.work().backups;
             (health.verified_ms, health.damaged_files) = (verified.time_ms, verified.damaged.len());
@@ -133,9 +134,11 @@ impl Archiver {
             led.iter()
                 .map(|handle| tokio::time::timeout(ENTRY_PATIENCE, handle.propose(encode_raise(Level::THIRD), false))),
         );
+        let ends = ends.await;
+        let directory = &admit(&self.context, directory).await?;
         let mut renewed_at = Instant::now();
         let mut tails = NodeTails::default();
-        for (handle, end) in led.iter().zip(ends.await) {
+        for (handle, end) in led.iter().zip(ends) {
             let Ok(Ok(through)) = end else { continue };
             let view = handle.view();
             let own =
@@ -162,12 +165,25 @@ impl Archiver {
 
     /// Archives or follows each log up to its last seal. That also keeps the rest of each log from the purge.
     async fn archive_seals(&self, directory: &Directory) -> Result<(), BackupError> {
-        for handle in self.context.handles().values() {
-            let sealed = handle.observed().manifest.load().position.index;
-            match handle.group.is_leader() {
-                true => self.archive(handle, directory, sealed).await?,
-                false => self.follow(handle, directory, sealed).await?,
+        let handles = self.context.handles();
+        let seals = Vec::from_iter(handles.values().map(|handle| handle.observed().manifest.load().position.index));
+        let mut admitted = None;
+        for (handle, sealed) in handles.values().zip(seals) {
+            if !handle.group.is_leader() {
+                self.follow(handle, directory, sealed).await?;
+                continue;
             }
+            let of = (directory.clone(), handle.replica, Some(handle.group.term()));
+            let next =
+                self.places.lock().await.get(&handle.shard).filter(|place| place.of == of).map(|place| place.next);
+            if let Some(next) = next.filter(|next| *next > sealed) {
+                handle.observed().unarchived.set(next);
+                continue;
+            }
+            if admitted.is_none() {
+                admitted = Some(admit(&self.context, directory).await?);
+            }
+            self.archive(handle, admitted.as_ref().unwrap_or(directory), sealed).await?;
         }
         Ok(())
     }
@@ -178,12 +194,10 @@ impl Archiver {
         if !self.context.meta.get().is_some_and(|meta| meta.group.is_leader()) {
             *tables = None;
         } else if tables.as_ref().is_none_or(|before| have_changed(before, &meta)) {
-            let (directory, state) = (directory.clone(), MetaState::clone(&meta));
-            let export = move || encode_export(&Export { state, ..Export::default() });
-            blocking(move || {
-                directory.cluster().and_then(|_| directory.write(&directory.tables_at(unix_ms()), &export()))
-            })
-            .await?;
+            let time_ms = self.context.stamp_ms();
+            let directory = admit(&self.context, directory).await?;
+            let export = Export { state: MetaState::clone(&meta), ..Export::default() };
+            blocking(move || directory.write(&directory.tables_at(time_ms), &encode_export(&export))).await?;
             *tables = Some(meta);
         }
         Ok(())
@@ -217,7 +231,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// Archives a shard's log up to an entry that is applied.
+    /// Archives a shard's log up to an entry that was applied before the admission.
     pub(super) async fn archive(
         &self,
         handle: &ShardHandle,
@@ -246,11 +260,8 @@ impl Archiver {
             // A new leader finds its place at a seal.
             None if splits.is_some() => return Ok(None),
             _ => {
-                let (directory, cluster) = (directory.clone(), self.context.cluster_id());
+                let directory = directory.clone();
                 blocking(move || {
-                    if directory.cluster()? != cluster {
-                        return Err(BackupError::NotABackup { directory: directory.name() });
-                    }
                     let next = known.map_or_else(|| directory.first_unarchived(shard, through), Ok)?;
                     let last = write_full(&directory, (&device, ReplicaId(replica), shard), next..through + 1, level)?;
                     match (last, splits) {

@@ -6,11 +6,11 @@ use futures::future::try_join_all;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::blocking;
 use super::cut::{Cut, cut};
 use super::steps::{Done, Step, ask};
 use super::verify::{Files, for_backup};
-use crate::backup::{BackupError, Catalogue, Directory, id_of};
+use super::{admit, blocking};
+use crate::backup::{BackupError, Catalogue, Directory, SLACK_MS, id_of};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::meta::{Command, Export, MetaState, Outcome, TaskKind, TierChange, encode_export};
@@ -40,9 +40,12 @@ pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Re
             done => break done.map_err(|error| error.on_node(to, &context.config.node_name))?,
         }
     };
-    expire(context, directory.clone(), backup.time_ms).await;
+    expire(context, directory.in_history(backup.history.unwrap_or(0)), backup.time_ms).await;
     for_backup(context, operation, &directory, Files::Damaged).await;
     let Catalogue { id, time_ms, bytes, copied_bytes, .. } = backup;
+    // An id is later than the one before it, even if that one is in the future. Alerts need the true time.
+    let now_ms = context.stamp_ms();
+    let time_ms = if time_ms > now_ms + SLACK_MS { now_ms } else { time_ms };
     let problem = |damage| {
         format!(
             "backup {id} lacks a block, so its restore needs `--allow-missing`; see `trine admin healing`: {damage}"
@@ -64,12 +67,10 @@ async fn try_once(
     operation: &str,
     directory: &Directory,
 ) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
-    // A directory without its marker is not mounted any more. A backup into the mount point would fill the node's disk.
+    let directory = &admit(context, directory).await?;
+    mend_dates(context, directory.clone()).await;
     let listed = directory.clone();
-    let (cluster, newest) = blocking(move || Ok((listed.cluster()?, listed.newest(1)?))).await?;
-    if cluster != context.cluster_id() {
-        return Err(BackupError::OtherCluster { directory: directory.name(), cluster });
-    }
+    let newest = blocking(move || listed.newest(1)).await?;
     let Cut { marks, meta, time_ms } = cut(context).await?;
     let time_ms = time_ms.max(newest.first().map_or(0, |last| last.time_ms + 1));
     let id = id_of(time_ms);
@@ -92,6 +93,9 @@ async fn try_once(
     let level = context.meta().level.number();
     let backup = Catalogue { id, time_ms, level, marks, copied_bytes, ..Catalogue::default() };
     check_round(context, &directory.name(), meta.tier.round).await?;
+    if admit(context, directory).await? != *directory {
+        return Err(BackupError::interrupted("the cluster has begun a new archive"));
+    }
     let withdrawn = directory.clone();
     let directory = directory.clone();
     let completed = blocking(move || {
@@ -107,6 +111,19 @@ async fn try_once(
         return blocking(move || withdrawn.withdraw(&completed.0.id)).await.and(Err(error));
     }
     Ok(completed)
+}
+
+/// Renames the backups that a wrong clock has dated ahead, because all later ones would get such dates, too.
+async fn mend_dates(context: &NodeContext, directory: Directory) {
+    let agreed_ms = context.clocks.median_ms(context.meta().nodes_in_use());
+    if agreed_ms.is_none_or(|agreed_ms| agreed_ms.abs_diff(unix_ms()) > SLACK_MS) {
+        return;
+    }
+    match blocking(move || directory.mend_dates()).await {
+        Ok(0) => {}
+        Ok(renamed) => warn!(renamed, "renamed backups that a wrong clock had dated ahead"),
+        Err(error) => warn!(%error, "the dates of older backups were not checked"),
+    }
 }
 
 /// Fails if a sweep has begun since the cut, because it may delete objects that the backup names. Sweeps wait for a

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 
 use super::steps::{Done, Step, ask};
-use crate::backup::{BackupError, Mark};
+use crate::backup::{BackupError, Mark, SLACK_MS};
 use crate::balancer::status::statuses;
 use crate::context::NodeContext;
 use crate::meta::MetaState;
@@ -42,6 +42,7 @@ pub(super) async fn cut(context: &NodeContext) -> Result<Cut, BackupError> {
         ask(context, *node, Step::Mark { hold, shards: shards.iter().filter_map(slots).collect() }, Some(HOLD_MAX))
     });
     let marked = try_join_all(marking).await;
+    let agreed_ms = context.stamp_ms();
     let releasing = leaders.iter().map(|(node, shards)| {
         ask(context, *node, Step::Release { hold, shards: shards.clone() }, Some(RELEASE_PATIENCE))
     });
@@ -51,7 +52,8 @@ pub(super) async fn cut(context: &NodeContext) -> Result<Cut, BackupError> {
     for (node, done) in leaders.keys().zip(marked?) {
         let Done::Marked { marks, time_ms } = done else { return Err(done.unexpected()) };
         cut.marks.insert(*node, marks);
-        cut.time_ms = cut.time_ms.max(time_ms);
+        // A node of an older release answers with its own clock.
+        cut.time_ms = cut.time_ms.max(if time_ms.abs_diff(agreed_ms) > SLACK_MS { agreed_ms } else { time_ms });
     }
     released.map(|_| cut)
 }

@@ -68,6 +68,9 @@ pub(crate) async fn plan_backup(
         directory = directory.for_cluster(&meta.cluster, context.home().as_ref())?;
     }
     let (to, node, cluster) = (directory.name(), context.config.node_name.clone(), context.cluster_id());
+    if meta.writers.halted.contains(&to) {
+        return Err(BackupError::Halted { directory: to, cluster });
+    }
     let replicas = known.statuses.values().flatten().flat_map(|status| &status.replicas);
     let bytes: u64 = replicas.filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
 
@@ -75,7 +78,7 @@ pub(crate) async fn plan_backup(
     let is_new = blocking(move || {
         // The directory of earlier backups is empty or missing while its share is not mounted.
         if was_used {
-            looked_at.cluster()?;
+            looked_at.author(&own)?;
         }
         looked_at.check_for(&own)?;
         let is_new = looked_at.bucket().is_none() && !looked_at.root().exists();
@@ -124,7 +127,7 @@ pub(crate) async fn claim_tier(context: &NodeContext) -> Result<String, BackupEr
         blocking(move || {
             // A new marker in a store that lacks its volume would make every object count as lost.
             if was_used {
-                checked.cluster()?;
+                checked.author(&cluster)?;
             }
             if home.bucket().is_none() {
                 fs::read_dir(home.root()).map_err(BackupError::io("list", home.root()))?;
@@ -225,9 +228,9 @@ pub(crate) async fn plan_restore(
     let allows_missing = wish.allows_missing && meta.level >= Level::THIRD;
     let (read, level, wish) = (directory.clone(), meta.level, wish.clone());
     let (point, mut tables, mut problems, deletions) = blocking(move || {
-        let CheckedPoint { point, mut tables, missing, warning } = Point::choose(&read, &wish, level)?;
+        let CheckedPoint { point, mut tables, missing, warnings } = Point::choose(&read, &wish, level)?;
         let mut deletions = point.repeat_deletions(&mut tables.state, &wish.skip_deletions)?;
-        deletions.warnings.extend(warning);
+        deletions.warnings.extend(warnings);
         Ok((point, tables, missing, deletions))
     })
     .await?;
@@ -239,8 +242,9 @@ pub(crate) async fn plan_restore(
     let behind = point.is_behind().then(|| (backup.clone(), point.base.time_ms));
     let outcome = Outcome { backup: behind, problems, ..Outcome::default() };
     tables.state.restore_allows_missing = allows_missing;
-    if allows_missing {
-        // The export of a lower level lacks that field.
+    tables.state.restore_route = (level >= Level::FOURTH).then(|| point.route());
+    if allows_missing || level >= Level::FOURTH {
+        // The export of a lower level lacks these fields.
         tables.state.level = level;
     }
     ask_all(context, &directory, Step::Look { from: from.clone(), backup: backup.clone() }).await?;

@@ -8,14 +8,13 @@ use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 
 use super::archiver::Archiver;
-use super::blocking;
 use super::copy::{Marked, copy_shards, name_objects};
 use super::cut::HOLD_MAX;
 use super::heal::heal;
 use super::progress::Shown;
+use super::{admit, blocking};
 use crate::backup::{BackupError, Mark};
 use crate::context::NodeContext;
-use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::{decode, encode};
 use crate::rpc::{answer, proto};
@@ -126,7 +125,7 @@ async fn mark(context: &NodeContext, hold: u64, shards: &[(u32, u16)]) -> Result
             false => Err(interrupted(&"it is being split")),
         }
     });
-    Ok(Done::Marked { marks: try_join_all(marks).await?, time_ms: unix_ms() })
+    Ok(Done::Marked { marks: try_join_all(marks).await?, time_ms: context.stamp_ms() })
 }
 
 async fn release(context: &NodeContext, hold: u64, shards: &[u32]) -> Result<Done, BackupError> {
@@ -150,12 +149,14 @@ async fn copy(
     marks: &[Mark],
 ) -> Result<Done, BackupError> {
     let target = context.directory(to)?;
-    let (checked, node) = (target.clone(), context.config.node_name.clone());
-    blocking(move || match checked.cluster() {
-        Err(_) if checked.bucket().is_none() => Err(BackupError::NotShared { directory: checked.name(), node }),
-        read => read,
-    })
-    .await?;
+    let target = admit(context, &target).await.map_err(|error| match error {
+        BackupError::NotABackup { directory } | BackupError::OtherCluster { directory, .. }
+            if target.bucket().is_none() =>
+        {
+            BackupError::NotShared { directory, node: context.config.node_name.clone() }
+        }
+        error => error,
+    })?;
     let handles = marks.iter().map(|mark| handle_of(context, mark.shard)).collect::<Result<Vec<_>, _>>()?;
     let shown = Shown::new(context, operation);
     let work = async {
@@ -175,7 +176,7 @@ async fn copy(
                 manifest,
                 names_objects,
             });
-            if context.meta().backups.archive(unix_ms()) == Some(to) {
+            if context.meta().backups.archive(context.stamp_ms()) == Some(to) {
                 archiver.archive(handle, &target, mark.index).await?;
             }
         }

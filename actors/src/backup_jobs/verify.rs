@@ -8,7 +8,6 @@ use super::blocking;
 use super::progress::Shown;
 use crate::backup::{BackupError, Directory, Verification};
 use crate::context::NodeContext;
-use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::Outcome;
 
@@ -52,6 +51,7 @@ pub(super) async fn for_backup(context: &NodeContext, id: &str, directory: &Dire
 async fn verify(context: &NodeContext, id: &str, directory: Directory, files: Files) -> Result<Outcome, BackupError> {
     let shown = Shown::new(context, id);
     let (meter, meta) = (shown.meter(), context.meta());
+    let (began_ms, began) = (context.stamp_ms(), tokio::time::Instant::now());
     blocking(move || {
         let (only, share) = match files {
             Files::Named(only) => (only, None),
@@ -68,8 +68,9 @@ async fn verify(context: &NodeContext, id: &str, directory: Directory, files: Fi
         }
         verification.run(&meter, u64::MAX)?;
         if meta.level >= Level::THIRD
-            && directory.cluster()? == meta.cluster
-            && let Err(error) = verification.record(unix_ms())
+            && !meta.writers.halted.contains(&directory.name())
+            && directory.cluster().is_ok_and(|cluster| cluster == meta.cluster)
+            && let Err(error) = verification.record(began_ms + began.elapsed().as_millis() as u64)
         {
             warn!(%error, "the result of a verification is not in the directory; make it writable, and verify again");
         }

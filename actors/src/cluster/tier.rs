@@ -7,10 +7,10 @@ use tracing::{info, warn};
 
 use super::{Cluster, OperationError};
 use crate::backup::{BackupError, Directory};
-use crate::backup_jobs::{blocking, claim_tier};
+use crate::backup_jobs::{blocking, claim_tier, take_over};
 use crate::host::level::Level;
 use crate::meta::{Command, Tier, TierChange};
-use crate::tier::{NodeTier, status_of};
+use crate::tier::{NodeTier, status_of, take_over_objects};
 
 /// The state of the tier comes without the pins after this time.
 const PINS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,7 +46,8 @@ impl Cluster {
         if let Some(old) = self.meta().tier.folder.as_ref().filter(|old| **old != folder) {
             let (old, cluster) = (self.context.directory(old)?, self.context.cluster_id());
             // No sweep runs there any more, so the pin needs no keys. It keeps the folder from `forget`.
-            match blocking(move || old.cluster().and_then(|_| old.write_pin(&cluster, Default::default()))).await {
+            match blocking(move || old.check_present().and_then(|()| old.write_pin(&cluster, Default::default()))).await
+            {
                 Err(error) if !error.may_retry() => warn!(%error, "the former folder of the tier gets no pin"),
                 pinned => pinned?,
             }
@@ -72,25 +73,23 @@ impl Cluster {
         self.change_tier(TierChange::Disable, |tier| !tier.is_enabled).await
     }
 
-    /// Lets a halted tier go on. The operator confirms that this is the only cluster with its id.
+    /// Lets halted backups and a halted tier go on. The operator confirms that this is the only cluster with its id.
     pub async fn resume_tier(&self, cluster: &str) -> Result<(), OperationError> {
         let meta = self.meta();
         if cluster != meta.cluster {
             return Err(BackupError::NotThisCluster { cluster: meta.cluster.clone() }.into());
         }
-        let Some(folder) = meta.tier.folder.as_ref().filter(|_| meta.tier.halted_by.is_some()) else { return Ok(()) };
-        let folder = self.context.directory(folder)?;
-        let round = blocking(move || {
-            let records = folder.records()?;
-            records
-                .iter()
-                .filter(|record| !meta.tier.records.contains(record))
-                .try_for_each(|record| folder.remove(&folder.record_path(record)))?;
-            // The other cluster's notes say nothing about this one.
-            folder.write_notes(&Default::default())?;
-            Ok(records.iter().filter_map(|record| Tier::round_of(record)).max().unwrap_or(0))
-        });
-        self.change_tier(TierChange::Resume { round: round.await? }, |tier| tier.halted_by.is_none()).await
+        let round = match meta.tier.folder.as_ref().filter(|_| meta.tier.halted_by.is_some()) {
+            Some(folder) => Some(take_over_objects(&self.context, folder).await?),
+            None if meta.writers.halted.is_empty() => return Ok(()),
+            None => None,
+        };
+        if meta.level >= Level::FOURTH {
+            take_over(&self.context, round).await?;
+            info!("resumed backups and the tier on request");
+            return Ok(self.arrived(|now| now.writers.history != meta.writers.history).await?);
+        }
+        self.change_tier(TierChange::Resume { round: round.unwrap_or(0) }, |tier| tier.halted_by.is_none()).await
     }
 
     /// Removes another cluster's pin from a folder, or from this cluster's.
@@ -116,10 +115,11 @@ impl Cluster {
         let folder = self.folder_named(folder)?;
         self.check_unused(&folder).await?;
         let checked = folder.clone();
-        blocking(move || checked.check_abandoned()).await?;
+        let now_ms = self.context.stamp_ms();
+        blocking(move || checked.check_abandoned(now_ms)).await?;
         let removal = blocking(move || {
             folder
-                .forget()
+                .forget(now_ms)
                 .inspect(|()| info!(folder = folder.name(), "deleted a folder on request"))
                 .inspect_err(|error| warn!(%error, "a folder was not deleted; run `trine admin tier forget` again"))
         });

@@ -5,6 +5,10 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::NodeContext;
 use crate::backup::{BackupError, BackupHealth, Directory, Meter};
+use crate::host::clock::unix_ms;
+
+/// The agreed time is exact only to this, because it also comes from dates with whole seconds.
+const AGREED_SLACK_MS: u64 = 2_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct OwnWork {
@@ -15,6 +19,8 @@ pub(crate) struct OwnWork {
     /// Replicas that are being prepared or opened.
     pub(crate) opening: Vec<u64>,
     pub(crate) backups: BackupHealth,
+    /// The number of this process in its tickets, once it has asked for one.
+    pub(crate) writer: Arc<tokio::sync::Mutex<Option<u64>>>,
 }
 
 impl OwnWork {
@@ -35,6 +41,19 @@ impl NodeContext {
     /// The folder that `[object_store]` names. Each cluster has its own below it.
     pub(crate) fn home(&self) -> Option<Directory> {
         self.directory(self.config.object_store_url.as_ref()?).ok()
+    }
+
+    /// The time for stamps and backups, in Unix ms: this node's, unless most nodes have another.
+    pub(crate) fn stamp_ms(&self) -> u64 {
+        let own_ms = unix_ms();
+        let agreed_ms = self.clocks.median_ms(self.meta().nodes_in_use());
+        agreed_ms.filter(|agreed_ms| agreed_ms.abs_diff(own_ms) > AGREED_SLACK_MS).unwrap_or(own_ms)
+    }
+
+    /// [`Self::stamp_ms`] for replicas, which must not keep the context alive.
+    pub(crate) fn stamp_clock(self: &Arc<Self>) -> Arc<dyn Fn() -> u64 + Send + Sync> {
+        let context = Arc::downgrade(self);
+        Arc::new(move || context.upgrade().map_or_else(unix_ms, |context| context.stamp_ms()))
     }
 
     pub(crate) fn work(&self) -> MutexGuard<'_, OwnWork> {

@@ -173,6 +173,7 @@ impl MetaState {
             Command::SetStopPermit { node, permit, changes } => replied(self.set_stop_permit(node, permit, changes)),
             Command::NoteMissing { id, blocks } => self.note_missing(&id, blocks),
             Command::ChangeTier(change) => self.change_tier(change),
+            Command::ChangeWriters(change) => self.change_writers(change),
             Command::SetView { tenant, id, view } => replied(self.set_view((tenant, id), view)),
             Command::ChangeSavings { tenant, change } => replied(self.change_savings(tenant, change)),
             Command::UseNewDefaults => {

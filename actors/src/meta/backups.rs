@@ -11,6 +11,8 @@ const KEEP_MS_DEFAULT: u64 = 7 * 24 * HOUR_MS;
 const ARCHIVE_MS: u64 = 25 * HOUR_MS;
 /// Longest pause after a scheduled backup has failed.
 const RETRY_MS: u64 = 300_000;
+/// A stored time so far in the future comes from a wrong clock.
+const AHEAD_MS: u64 = 30_000;
 
 /// Times are Unix ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,17 +63,36 @@ impl Backups {
         (plan.every_ms > 0 || now_ms < plan.began_ms.saturating_add(ARCHIVE_MS)).then_some(&plan.to)
     }
 
+    /// Whether a time lies in the future. The next backup replaces it, so that one is due at once.
+    pub(super) fn is_ahead(&self, now_ms: u64) -> bool {
+        let last_ms = self.last.as_ref().filter(|_| !self.has_failed).map(|(_, time_ms)| *time_ms);
+        last_ms.max(self.plan.as_ref().map(|plan| plan.began_ms)) > Some(now_ms.saturating_add(AHEAD_MS))
+    }
+
     /// The directory of the scheduled backup that is due.
     pub fn due(&self, now_ms: u64) -> Option<&str> {
         let plan = self.plan.as_ref().filter(|plan| plan.every_ms > 0)?;
         let pause_ms = if self.has_failed { plan.every_ms.min(RETRY_MS) } else { plan.every_ms };
-        (now_ms >= plan.began_ms.saturating_add(pause_ms)).then_some(&plan.to)
+        (now_ms >= plan.began_ms.saturating_add(pause_ms) || self.is_ahead(now_ms)).then_some(&plan.to)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_in_the_future_makes_one_backup_due() {
+        let mut backups = Backups::default();
+        backups.begin("/a", (Some(HOUR_MS), None), 9 * HOUR_MS);
+        assert_eq!(backups.due(1_000), Some("/a"));
+        backups.begin("/a", (None, None), 1_000);
+        assert_eq!(backups.due(2_000), None);
+        backups.note(&Outcome { backup: Some(("b".into(), 9 * HOUR_MS)), ..Outcome::default() });
+        assert_eq!(backups.due(2_000), Some("/a"));
+        backups.note(&Outcome { problems: vec!["full".into()], ..Outcome::default() });
+        assert_eq!(backups.due(2_000), None);
+    }
 
     #[test]
     fn a_schedule_outlives_single_backups_and_only_it_expires_backups_by_itself() {

@@ -236,6 +236,7 @@ pub enum Command {
         tenant: String,
         change: Change,
     },
+    ChangeWriters(super::WritersChange),
 }
 
 /// Answer to a command.

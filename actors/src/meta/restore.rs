@@ -4,6 +4,7 @@
 //! accepts none of the restored tokens until an operator confirms it. Nothing expires by age until then either, because
 //! the backup may be older than its own retention.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,7 @@ use super::state::MetaState;
 use super::tasks::TaskKind;
 use super::tokens::Tokens;
 use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// The backup that a cluster was restored from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +31,20 @@ pub struct Restored {
     pub held_tokens: Arc<Tokens>,
     /// The backup's value of [`Setting::AccessMode`]. It counts from the confirmation on, if it is the stricter one.
     access_mode: u64,
+}
+
+/// The part of a backup directory that a restore reads. All replicas need the same, while the old cluster may add more.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreRoute {
+    /// Id of the backup before the restored time, and its true time in Unix ms.
+    pub(crate) base: String,
+    pub(crate) base_ms: u64,
+    /// Id of the backup after the restored time.
+    pub(crate) next: Option<String>,
+    /// The index behind the last entry of each shard. Empty for the time of a backup.
+    pub(crate) ends: BTreeMap<u32, u64>,
+    /// No entry was made after this time, Unix ms.
+    pub(crate) ceiling_ms: u64,
 }
 
 /// Request for a restore.
@@ -66,6 +82,13 @@ impl MetaState {
         let reply = self.start_operation(operation)?;
         if !is_repeated {
             self.restore_allows_missing = backup.restore_allows_missing;
+            if self.level >= Level::FOURTH {
+                self.restore_route.clone_from(&backup.restore_route);
+                // The restored logs do not continue those that the empty cluster has archived.
+                if self.backups.directory.is_some() {
+                    self.begin_history(self.writers.history.wrapping_add(1));
+                }
+            }
             self.has_new_defaults &= backup.has_new_defaults;
             self.tier.pinned.extend(backup.tier.pinned.iter().cloned());
             if let Some(folder) = backup.tier.folder.clone() {

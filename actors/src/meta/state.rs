@@ -225,6 +225,12 @@ pub struct MetaState {
     pub restore_allows_missing: bool,
     #[serde(skip)]
     pub tier: Tier,
+    /// From level 4 on.
+    #[serde(skip)]
+    pub writers: super::Writers,
+    /// From level 4 on.
+    #[serde(skip)]
+    pub restore_route: Option<super::RestoreRoute>,
     #[serde(skip)]
     pub views: Arc<SavedViews>,
     /// Whether the cluster was founded at level 3 or later.

@@ -101,7 +101,7 @@ impl MetaState {
         let mut tasks = self.balance.past.iter().filter_map(|operation| operation.work.task());
         let last = tasks.rfind(|task| matches!(task.kind, TaskKind::Backup { .. }));
         let plan = self.backups.plan.as_ref()?;
-        let is_early = now_ms < plan.began_ms.saturating_add(plan.every_ms);
+        let is_early = now_ms < plan.began_ms.saturating_add(plan.every_ms) && !self.backups.is_ahead(now_ms);
         if is_early && last.is_some_and(|task| task.outcome.bytes > 0) { None } else { self.backups.due(now_ms) }
     }
 

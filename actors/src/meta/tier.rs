@@ -25,7 +25,7 @@ pub struct Tier {
     /// URL or path. After the tier is disabled, it stays until the last object is deleted.
     pub folder: Option<String>,
     pub is_enabled: bool,
-    /// A record that another cluster with this id has written. Uploads, evictions and deletions wait for an operator.
+    /// A record or folder that shows another cluster with this id. Uploads, evictions and deletions wait for an operator.
     pub halted_by: Option<String>,
     /// Number of the sweeps that have begun.
     pub round: u64,

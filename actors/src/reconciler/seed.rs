@@ -117,9 +117,13 @@ impl Reconciler {
                     return Seed::Empty;
                 }
                 let behind = state.last_restore().and_then(|task| task.outcome.backup.clone()).map(|(id, _)| id);
+                let route = state.restore_route.clone();
                 Seed::Run(Box::new(move |context, work| {
                     Directory::new(&restored.from, context.object_store.as_ref())
-                        .and_then(|from| Point::resume(from, restored.at_ms, behind.as_deref()))
+                        .and_then(|from| match route {
+                            Some(route) => Point::on_route(&from, restored.at_ms, route),
+                            None => Point::resume(from, restored.at_ms, behind.as_deref()),
+                        })
                         .and_then(|point| point.shard(SlotRange { first, end }, work, context.config.clone()))
                         .map_err(other)
                 }))

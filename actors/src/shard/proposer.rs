@@ -21,7 +21,6 @@ use super::actor::Observed;
 use super::cutoffs::cutoffs_of;
 use super::handle::{Answered, Ends, SubmitError, Work};
 use super::reply::EntryReply;
-use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::MetaState;
 
@@ -84,6 +83,7 @@ pub(super) struct Proposer {
     observed: Arc<Observed>,
     spreads: watch::Receiver<Spreads>,
     meta: watch::Receiver<Arc<MetaState>>,
+    stamp_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
     table: ProposerTable,
     /// Term in which the table began: another leader may have replaced it since.
     term: u64,
@@ -102,10 +102,25 @@ impl Proposer {
         work: mpsc::Receiver<Work>,
         observed: Arc<Observed>,
         (spreads, meta): (watch::Receiver<Spreads>, watch::Receiver<Arc<MetaState>>),
+        stamp_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
     ) -> Self {
         let table = ProposerTable::new(fresh_table());
         let (waiting, in_flight) = (VecDeque::new(), FuturesOrdered::new());
-        Self { shard, group, work, observed, spreads, meta, table, term: 0, waiting, in_flight, met: None, due: None }
+        Self {
+            shard,
+            group,
+            work,
+            observed,
+            spreads,
+            meta,
+            stamp_ms,
+            table,
+            term: 0,
+            waiting,
+            in_flight,
+            met: None,
+            due: None,
+        }
     }
 
     /// Runs until every handle is gone.
@@ -282,7 +297,7 @@ impl Proposer {
     /// `share` has the slots that the entry's parts were checked against. Apply refuses them if another split has come since.
     fn enqueue(&mut self, carried: Carried, mut payload: Vec<u8>, share: Option<&Share>) {
         if self.observed.level() >= Level::SECOND {
-            Stamp { time_ms: unix_ms(), splits: share.map_or(0, |share| share.splits().len() as u16) }
+            Stamp { time_ms: (self.stamp_ms)(), splits: share.map_or(0, |share| share.splits().len() as u16) }
                 .put(&mut payload);
         }
         match self.group.propose(payload.into()) {

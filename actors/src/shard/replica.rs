@@ -55,6 +55,8 @@ pub struct ReplicaContext {
     pub seals: Arc<SealCounts>,
     pub meta: watch::Receiver<Arc<MetaState>>,
     pub spreads: watch::Receiver<Spreads>,
+    /// Returns the time for the stamp of an entry, in Unix ms.
+    pub stamp_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
     /// Bounds how much is merged at a time.
     pub merges: Arc<Merges>,
     pub compactor: Arc<CompactorConfig>,
@@ -213,6 +215,7 @@ impl Replica {
                 queue,
                 handle.observed.clone(),
                 (context.spreads.clone(), context.meta.clone()),
+                context.stamp_ms.clone(),
             )
             .run(),
         );

@@ -121,6 +121,7 @@ impl Keeper {
     /// Fails if the folder has a record that this node does not know. A cluster from copied disks may delete any object.
     async fn check_records(&self, meta: &MetaState) -> Result<(), BackupError> {
         let folder = meta.tier.active_folder().ok_or_else(|| BackupError::interrupted("the tier has stopped"))?;
+        self.admit(folder).await?;
         let mut records = self.in_folder(folder, |directory, _| directory.records()).await?;
         records.retain(|record| !meta.tier.records.contains(record));
         if records.is_empty() {

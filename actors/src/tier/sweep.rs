@@ -200,7 +200,7 @@ pub(super) fn nodes_of(layout: &Layout) -> BTreeSet<u64> {
     layout.values().flat_map(|shard| shard.replicas.values().copied()).collect()
 }
 
-fn name_of(path: &str) -> &str {
+pub(super) fn name_of(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(_, name)| name)
 }
 

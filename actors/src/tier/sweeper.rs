@@ -1,6 +1,7 @@
 //! Runs the sweeps on the metadata's leader, and connects them to the cluster and its bucket.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tracing::{debug, info, warn};
 
@@ -8,12 +9,27 @@ use super::steps::{Step, ask};
 use super::sweep::{Layout, Report, Result, ShardLayout, Sweep, World, nodes_of};
 use super::{Keeper, RETRY, TICK};
 use crate::backup::{BackupError, Notes};
+use crate::host::level::Level;
 use crate::meta::{Command, MetaState, Setting, SweepOutcome, Tier, TierChange};
 
 /// Longest pause after a sweep that has failed or was cut off.
 const RETRY_MS: u64 = 30 * 60_000;
+const ANNOUNCE_EVERY: Duration = Duration::from_secs(600);
 
 impl Keeper {
+    /// Shows a copy of the cluster that this one runs, even if it has nothing to write. A sweep reports the failures.
+    pub(super) async fn keep_announcing(&self) {
+        loop {
+            let meta = self.context.meta();
+            let leads = self.context.meta.get().is_some_and(|meta| meta.group.leads());
+            let pause = match meta.tier.folder.as_ref().filter(|_| leads && meta.level >= Level::FOURTH) {
+                Some(folder) => self.admit(folder).await.map_or(RETRY, |()| ANNOUNCE_EVERY),
+                None => TICK,
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
     pub(super) async fn keep_sweeping(&self) {
         loop {
             tokio::time::sleep(TICK).await;
@@ -24,10 +40,14 @@ impl Keeper {
                 continue;
             };
             // An outage uses up no rounds, so the metadata still knows the last record afterwards.
-            let tried = self.in_folder(&sweep.folder, |directory, _| {
-                directory.cluster().and_then(|_| directory.remove(&directory.write_probe()?))
-            });
+            let tried = async {
+                self.admit(&sweep.folder).await?;
+                self.in_folder(&sweep.folder, |directory, _| directory.remove(&directory.write_probe()?)).await
+            };
             if let Err(error) = tried.await {
+                if matches!(error, BackupError::Halted { .. } | BackupError::Interrupted { .. }) {
+                    continue;
+                }
                 self.lock().outage = Some((tokio::time::Instant::now(), error.to_string()));
                 tokio::time::sleep(RETRY).await;
                 continue;
@@ -172,6 +192,10 @@ impl World for Live<'_> {
     }
 
     async fn delete(&self, keys: Vec<String>) -> Result<()> {
+        // Another cluster may have come since the sweep began.
+        if !keys.is_empty() {
+            self.keeper.admit(self.folder).await?;
+        }
         self.keeper.in_folder(self.folder, move |directory, _| directory.remove_objects(&keys)).await
     }
 

@@ -134,7 +134,7 @@ impl Keeper {
             outline_crc: entry.crc,
         };
         // A share that is not mounted must get no file, and an outage should cost no CPU.
-        self.in_folder(folder, |directory, _| directory.cluster()).await?;
+        self.admit(folder).await?;
         let uploaded = match entry.cold.clone() {
             Some(source) => self.copy(handle, source, object).await,
             None => {

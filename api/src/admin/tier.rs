@@ -122,7 +122,7 @@ async fn disable_tier(Known(node): Known) -> Answer<AdminTier> {
     Ok(Json(node.admin.tier(false).await))
 }
 
-/// Lets the tier go on after another cluster with the same id has been stopped for good.
+/// Lets the tier and the backups go on after another cluster with the same id has been stopped for good.
 #[utoipa::path(
     post,
     path = "/admin/v1/tier/resume",

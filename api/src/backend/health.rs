@@ -34,6 +34,8 @@ pub struct Troubles {
     pub is_restore_unconfirmed: bool,
     /// A verification has found damage in the backups, and it is not mended yet.
     pub is_backup_damaged: bool,
+    /// Another cluster with this id has used the folder of the backups or of the tier.
+    pub is_halted: bool,
     /// Names of tokens that expire within two weeks.
     pub expiring: Vec<String>,
     /// Warnings about certificates that end within two weeks, or have ended.
@@ -58,6 +60,10 @@ impl Troubles {
     /// Advice for a cluster with damaged backups.
     pub const DAMAGED_BACKUP: &str = "Files of the backups are damaged, and `trine backup list` names them. Make a backup, \
         which copies damaged blocks again.";
+
+    /// Advice for a cluster that has met a copy of itself.
+    pub const HALTED: &str = "Backups and the tier are halted, because another cluster with this id has used their folder. \
+        Stop one of the two for good, and run `trine backup resume` on the other.";
 
     /// Advice for a cluster whose restore waits for its confirmation.
     pub const UNCONFIRMED_RESTORE: &str = "This cluster was restored from a backup. It sends no alerts and accepts no \

@@ -101,6 +101,12 @@ enum BackupCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Go on after another cluster with the same id has halted the backups and the tier. Stop that cluster for good first.
+    Resume {
+        /// Id of this cluster.
+        #[arg(long, value_name = "ID")]
+        confirm_cluster: String,
+    },
     /// End the schedule of backups and the archive of raft logs. The backups stay in their directory.
     Stop {
         /// Print the JSON document of the admin API.
@@ -132,7 +138,7 @@ pub fn run(flags: BackupFlags) -> Result<(), Error> {
                 match backups.problems.len() {
                     0 => Ok(()),
                     count => Err(Error::Admin(format!(
-                        "{count} of the catalogues cannot be read; replace them from a copy, or remove the folders of these backups"
+                        "problems in the directory: {count}. If a catalogue cannot be read, replace it from a copy, or remove the folder of its backup"
                     ))),
                 }
             }
@@ -152,6 +158,11 @@ pub fn run(flags: BackupFlags) -> Result<(), Error> {
                 restore(&client, &request, follow).await
             }
             BackupCommand::Confirm { json } => confirm(&client, json).await,
+            BackupCommand::Resume { confirm_cluster } => {
+                let request = client.post("/admin/v1/tier/resume").timeout(CHECKS_PATIENCE);
+                client.send(request.query(&[("confirm_cluster", confirm_cluster)])).await?;
+                out::line("resumed: a schedule makes a backup now. Without one, run `trine backup create`")
+            }
             BackupCommand::Stop { json } => stop(&client, json).await,
         }
     })

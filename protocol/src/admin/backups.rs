@@ -13,7 +13,7 @@ pub struct AdminBackups {
     pub schedule: Option<AdminBackupSchedule>,
     /// Backups, oldest first.
     pub backups: Vec<AdminBackup>,
-    /// Reasons why other backups in the directory cannot be read.
+    /// Reasons why other backups in the directory cannot be read, and problems of the directory as a whole.
     pub problems: Vec<String>,
     /// Newest time behind the newest backup that can be restored, in Unix ms; null if there is none.
     #[serde(default)]

@@ -127,7 +127,7 @@ fn damage_behind_the_newest_backup_leads_to_that_backup_unless_a_time_is_named()
         let choose = |at_ms| Point::choose(&directory, &RestoreWish { at_ms, ..RestoreWish::default() }, Level::THIRD);
         let chosen = choose(None).unwrap();
         assert_eq!(chosen.point.at_ms, 3_000);
-        assert!(chosen.warning.unwrap().contains(paths[kind].to_str().unwrap()));
+        assert!(chosen.warnings[0].contains(paths[kind].to_str().unwrap()));
         assert!(choose(Some(3_900)).is_err());
     }
 }

@@ -9,7 +9,7 @@ use super::*;
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn home(store: &BucketMock) -> Directory {
+pub(super) fn home(store: &BucketMock) -> Directory {
     let (url, endpoint) = ("s3://abc/own".to_owned(), store.server.url.clone());
     let config = ObjectStoreConfig { url, endpoint, credentials: "keys".into(), ..ObjectStoreConfig::default() };
     let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| (name.to_owned(), "a".to_owned()));
@@ -208,12 +208,12 @@ fn a_folder_is_forgotten_only_without_a_pin_after_a_quiet_week_and_its_neighbour
     fill(&old);
     old.write(&old.root().join("objects/0/1-logs-0-0"), b"block").unwrap();
     write_tails(&old, 1, &[0], 35).unwrap();
-    assert!(old.forget().unwrap_err().to_string().contains("in the last week"));
+    assert!(old.forget(now_ms() as u64).unwrap_err().to_string().contains("in the last week"));
     old.write_pin("drill", Default::default()).unwrap();
     store.state().objects.values_mut().for_each(|(_, time_s)| *time_s -= 8 * 24 * 3600);
-    assert!(old.forget().unwrap_err().to_string().contains("cluster drill has a pin"));
+    assert!(old.forget(now_ms() as u64).unwrap_err().to_string().contains("cluster drill has a pin"));
     old.remove(&old.pin_path("drill")).unwrap();
-    old.forget().unwrap();
+    old.forget(now_ms() as u64).unwrap();
     assert_eq!(keys(), kept);
 }
 

@@ -83,6 +83,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         seals: context.seals.clone(),
         meta: meta.state.clone(),
         spreads: meta.spreads.clone(),
+        stamp_ms: context.stamp_clock(),
         log_pressure: log_pressure_rx,
         healing: context.healing.clone(),
         disk: context.disk.clone(),

@@ -49,6 +49,8 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         is_founding,
         restore_allows_missing,
         tier,
+        writers,
+        restore_route,
         views,
         has_new_defaults,
         savings,
@@ -61,6 +63,7 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         Section { level: Level::THIRD, fields: vec![views] },
         Section { level: Level::THIRD, fields: vec![has_new_defaults] },
         Section { level: Level::THIRD, fields: vec![savings] },
+        Section { level: Level::FOURTH, fields: vec![writers, restore_route] },
     ]
 }
 

@@ -19,7 +19,13 @@ impl BackupsAdmin for ClusterBackend {
         Ok(AdminBackups {
             schedule: schedule(&self.cluster),
             backups: backups.into_iter().map(document).collect(),
-            problems: listing.unreadable.iter().map(|(_, error)| chain(error)).collect(),
+            problems: listing
+                .unreadable
+                .iter()
+                .map(|(_, error)| error)
+                .chain(&listing.problems)
+                .map(|error| chain(error))
+                .collect(),
             directory: listing.directory,
             cluster: listing.cluster,
             archived_until_ms,

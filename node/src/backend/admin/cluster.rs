@@ -25,6 +25,7 @@ impl ClusterAdmin for ClusterBackend {
         let warnings = [
             (meta.shards.keys().any(lacks_blocks), LOST_BLOCKS),
             (self.cluster.is_open(), Troubles::OPEN_PORT),
+            (meta.is_halted(), Troubles::HALTED),
             (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE),
             (self.cluster.backup_health().damaged_files > 0, Troubles::DAMAGED_BACKUP),
         ];

@@ -37,6 +37,11 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
         "1 if this node cannot write its shards' logs into the backup directory, otherwise 0.",
         |cluster| flag(cluster.backup_health().has_archive_failed),
     ),
+    Metric::gauge(
+        "trine_backup_halted",
+        "1 if another cluster with the same id has used the folder of the backups or of the tier, otherwise 0.",
+        |cluster| flag(cluster.meta().is_halted()),
+    ),
     Metric::labelled(
         Counter,
         "trine_object_store_requests_total",
