@@ -8,6 +8,7 @@ mod demotions;
 mod dropping;
 mod election;
 mod erasure;
+mod expiry;
 mod first_voters;
 mod flush;
 pub(crate) mod founding;

@@ -108,6 +108,8 @@ pub(crate) struct NodeContext {
     pub(crate) disk: Arc<DiskGuard>,
     pub(crate) cold: Arc<Cold>,
     pub(crate) clocks: ClockSkew,
+    /// Whether another node is told to use a tier.
+    pub(crate) peer_wants_tier: AtomicBool,
     pub(crate) presence: Presence,
     /// Settings that the files of the nodes agree on. They count while the cluster has no table of settings.
     pub(crate) declared: ArcSwapOption<FileSettings>,
@@ -172,7 +174,8 @@ impl NodeContext {
             )),
             budget,
             disk,
-            clocks: ClockSkew::new(config.future_ms_max),
+            clocks: ClockSkew::new(config.future_ms_max, &config.data_dir),
+            peer_wants_tier: AtomicBool::new(false),
             presence: Presence::default(),
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),
@@ -322,9 +325,11 @@ impl NodeContext {
         }
     }
 
-    /// Whether this node is to lead nothing, because it is leaving or in maintenance.
+    /// Whether this node is to lead nothing, because it is leaving, has a wrong clock or is in maintenance.
     pub(crate) fn yields_leaders(&self) -> bool {
-        *self.leaving.borrow() || self.meta().in_maintenance(self.node_id(), unix_ms())
+        *self.leaving.borrow()
+            || self.clocks.wrong_s().is_some()
+            || self.meta().in_maintenance(self.node_id(), unix_ms())
     }
 
     /// The write-ahead log, once it is open.

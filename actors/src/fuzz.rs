@@ -32,7 +32,7 @@ pub const TARGETS: [Decoder; 17] = [
     ("node_messages", messages),
     ("gossip_datagram", gossip::receive),
     ("identity_file", |bytes| with_checksum(bytes, Identity::checksum, |text| drop(Identity::parse(text)))),
-    ("healing_file", |bytes| with_checksum(bytes, crc_of, |text| drop(healing::decode(text.as_bytes())))),
+    ("healing_file", |bytes| with_checksum(bytes, crc_of, text_files)),
     ("prometheus_configuration", configuration),
     ("relabelling", relabelling),
     ("exposition", trine_collect::exposition::fuzz),
@@ -83,7 +83,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
                 b"trine-identity 2\nnode_id 7\nnode_name a\ncluster c\nmeta_replica 3\nmeta_opened 1\nrejoin ".to_vec(),
             ]
         }
-        "healing_file" => vec![healing_seed()],
+        "healing_file" => vec![healing_seed(), b"trine-clock 1\n1 2 3 4 5 6".to_vec()],
         "backup_catalogue" => vec![backup::fuzz::CATALOGUE.as_bytes().to_vec()],
         "backup_log" => vec![backup::fuzz::log_seed()],
         "bucket_texts" => trine_bucket::fuzz::SEEDS.map(Vec::from).to_vec(),
@@ -403,6 +403,11 @@ fn healing_seed() -> Vec<u8> {
 fn with_checksum(bytes: &[u8], checksum: impl Fn(&str) -> u32, decode: impl FnOnce(&str)) {
     let body = format!("{}\n", String::from_utf8_lossy(bytes));
     decode(&format!("{body}crc {:08x}\n", checksum(&body)));
+}
+
+/// The records of healing and the notes, which have the same last line.
+fn text_files(text: &str) {
+    drop((healing::decode(text.as_bytes()), crate::host::note::decode::<6>("clock", text)));
 }
 
 fn crc_of(body: &str) -> u32 {

@@ -14,6 +14,7 @@ mod operations;
 mod origins;
 mod replace;
 mod restore;
+mod rewind;
 mod rules;
 mod savings;
 mod scale_in;

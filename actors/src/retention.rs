@@ -6,15 +6,20 @@
 pub(crate) mod copies;
 pub(crate) mod deletions;
 pub(crate) mod line_deletes;
+pub(crate) mod size_limits;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tracing::{info, warn};
 use trine_store::model::Signal;
 use trine_store::shard::{BlockEntry, Manifest, cutoff_of_bytes};
 
+use self::size_limits::SizeLimits;
 use crate::config::Retention;
 use crate::context::NodeContext;
+use crate::meta::{MetaState, Setting};
 use crate::shard::{Room, ShardHandle, unit_of};
 
 /// Age in ms below which the size limits delete nothing, so that a limit that is too small does not remove new data.
@@ -63,31 +68,78 @@ impl Retention {
     }
 }
 
+/// Wait of a new or lower size limit, in ms.
+pub(crate) fn delay_ms(meta: &MetaState) -> u64 {
+    meta.setting(Setting::RetentionDelay)
+}
+
+/// Whether the size limits evict blocks instead of deleting them.
+fn has_tier(context: &NodeContext) -> bool {
+    context.meta().tier.is_enabled
+        || context.cold.is_used() && context.handles().values().any(ShardHandle::has_cold_blocks)
+}
+
+/// Whether nothing is deleted by size. One node's wish for a tier is enough, because a cut-off deletes on all replicas.
+pub(crate) fn is_for_tier(context: &NodeContext) -> bool {
+    context.config.enables_tier || context.peer_wants_tier.load(Ordering::Relaxed) || has_tier(context)
+}
+
+/// Lets the configured limits wait for one tick, and returns those that delete.
+async fn limits_in_force(context: &NodeContext, limits: &SizeLimits) -> Retention {
+    let meta = context.meta();
+    let is_disk_short = context.disk.is_nearly_full();
+    if is_for_tier(context) {
+        limits.sizes().suspend();
+    } else if context.has_served() && limits.sizes().is_waiting() {
+        let mut sizes = limits.sizes();
+        sizes.wait(TICK.as_millis() as u64, delay_ms(&meta), is_disk_short);
+        if !sizes.is_waiting() {
+            info!(is_disk_short, "the configured size limits are in force");
+        }
+    }
+    let in_force = limits.sizes().retention();
+    if let Err(error) = limits.save().await {
+        warn!(%error, "the state of the size limits could not be saved");
+    }
+    in_force
+}
+
+/// Returns the oldest times that this node has room for, by signal in ms.
+async fn own_room(context: &NodeContext, room: &Room, limits: &SizeLimits, now_ms: i64) -> [i64; 3] {
+    let configured = &context.config.retention;
+    let in_force = limits_in_force(context, limits).await;
+    if has_tier(context) || !configured.is_by_size() {
+        room.set_block_bytes_max([u64::MAX; 3]);
+        limits.is_holding.store(false, Ordering::Relaxed);
+        return [i64::MIN; 3];
+    }
+    let manifests: Vec<Arc<Manifest>> = context.handles().values().map(|h| h.observed().manifest.load_full()).collect();
+    let blocks: Vec<&BlockEntry> = manifests.iter().flat_map(|m| &m.blocks).collect();
+    room.set_block_bytes_max(configured.block_bytes_max(manifests.len()));
+    let from_ms = in_force.room_from_ms(&blocks, now_ms);
+    let is_holding = configured.room_from_ms(&blocks, now_ms) != from_ms;
+    if !limits.is_holding.swap(is_holding, Ordering::Relaxed) && is_holding {
+        warn!("the blocks exceed a size limit that is not in force; `trine admin expiry` shows if and when it deletes");
+    }
+    from_ms
+}
+
 /// Keeps up to date from when on there is room, here and everywhere.
-pub(crate) async fn keep(context: Arc<NodeContext>, room: Arc<Room>) {
-    let retention = &context.config.retention;
+pub(crate) async fn keep(context: Arc<NodeContext>, room: Arc<Room>, limits: Arc<SizeLimits>) {
     let mut ticks = tokio::time::interval(TICK);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let Some(gossip) = context.gossip.get() else { continue };
         // This node's own clock may be wrong, and would let the newest data go.
         let Some(now_ms) = context.clocks.median_ms(context.meta().nodes_in_use()) else { continue };
         let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
-        let mut from_ms = [i64::MIN; Signal::ALL.len()];
-        // With a tier, the limits evict blocks instead.
-        if context.meta().tier.is_enabled
-            || context.cold.is_used() && context.handles().values().any(ShardHandle::has_cold_blocks)
-        {
-            room.set_block_bytes_max([u64::MAX; 3]);
-        } else if retention.is_by_size() {
-            let manifests: Vec<Arc<Manifest>> =
-                context.handles().values().map(|h| h.observed().manifest.load_full()).collect();
-            let blocks: Vec<&BlockEntry> = manifests.iter().flat_map(|m| &m.blocks).collect();
-            from_ms = retention.room_from_ms(&blocks, now_ms);
-            let block_bytes = retention.block_bytes_max(manifests.len());
-            room.set_block_bytes_max(block_bytes);
-        }
+        let from_ms = own_room(&context, &room, &limits, now_ms).await;
         gossip.announce_room(from_ms);
+        room.rewind(now_ms);
+        if is_for_tier(&context) {
+            continue;
+        }
         let cluster = context.cluster_id();
         let live = gossip.live();
         let peers = live.borrow();

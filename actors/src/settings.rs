@@ -6,10 +6,12 @@
 mod estimate;
 mod hold;
 mod notice;
+mod time;
 mod trail;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -48,8 +50,9 @@ pub(crate) fn founding_rows(config: &ClusterConfig) -> Option<SettingsRows> {
 pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
     let (known, indexes) = (BTreeMap::new(), BTreeMap::new());
     let mut keeper = Keeper {
-        started_ms: context.started_unix_ms,
-        context,
+        started: Instant::now(),
+        context: context.clone(),
+        want_tier: BTreeSet::new(),
         expiry,
         known,
         indexes,
@@ -60,10 +63,13 @@ pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
     };
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        keeper.round().await;
-    }
+    let rounds = async {
+        loop {
+            ticks.tick().await;
+            keeper.round().await;
+        }
+    };
+    tokio::join!(rounds, time::watch(&context));
 }
 
 struct Keeper {
@@ -74,8 +80,10 @@ struct Keeper {
     /// Log index up to which each node had applied the metadata when it was asked.
     indexes: BTreeMap<u64, u64>,
     asked: Option<Instant>,
-    /// Unix ms from which keep rules have a day to catch up.
-    started_ms: u64,
+    /// Other nodes that are told to use a tier.
+    want_tier: BTreeSet<u64>,
+    /// Time from which keep rules have a day to catch up.
+    started: Instant,
     /// Time since which this leader of the metadata waits for nodes that are about to join.
     waits_since: Option<Instant>,
     /// Whether the differences between this node's file and the table were logged.
@@ -90,7 +98,8 @@ impl Keeper {
         let members: BTreeSet<u64> = meta.nodes.keys().copied().filter(|node| !meta.is_drained(*node)).collect();
         let live: BTreeSet<u64> = self.context.live().into_keys().collect();
         let is_complete = meta.settings.is_some() && self.context.declared.load().is_some();
-        if !is_complete || self.asked.is_none_or(|at| at.elapsed() >= ASK_EVERY) {
+        let is_settled = self.context.clocks.settled_ms(meta.nodes_in_use()).is_some();
+        if !is_complete || !is_settled || self.asked.is_none_or(|at| at.elapsed() >= ASK_EVERY) {
             self.asked = Some(Instant::now());
             self.ask(&members, &live).await;
         }
@@ -115,9 +124,11 @@ impl Keeper {
             trail::keep(own_tenant, streams, ages, Arc::make_mut(&mut rules));
         }
         let ages = ages.zip(now_ms).and_then(|(ages, now_ms)| self.held(&meta, ages, &mut rules, now_ms));
-        if let Some(now_ms) = now_ms.filter(|_| meta.is_unconfirmed()) {
-            self.started_ms = now_ms;
+        // A confirmed time leaves keep rules as far behind as a start does.
+        if meta.is_unconfirmed() || self.context.clocks.jump_ms() > 0 {
+            self.started = Instant::now();
         }
+        self.expiry.set_settled(self.context.clocks.settled_ms(meta.nodes_in_use()));
         self.expiry.set(ages.map(Arc::<RetentionPeriods>::new).zip(now_ms), rules, meta.next_replica);
         if let Some(table) = &meta.settings
             && !std::mem::replace(&mut self.told, true)
@@ -130,7 +141,7 @@ impl Keeper {
             None if meta.level > Level::FIRST => self.start_table(&meta, &members).await,
             None => {}
             Some(table) => {
-                self.enforce(table, now_ms).await;
+                self.enforce(table, meta.nodes_in_use()).await;
                 self.forget_drops(&meta, now_ms).await;
             }
         }
@@ -144,7 +155,8 @@ impl Keeper {
         streams: &mut Arc<RulesByTenant>,
         now_ms: u64,
     ) -> Option<RetentionPeriods> {
-        let hold = hold::Hold { copied_ms: self.expiry.copied_ms.load_full(), started_ms: self.started_ms, now_ms };
+        let started_ms = now_ms.saturating_sub(self.started.elapsed().as_millis() as u64);
+        let hold = hold::Hold { copied_ms: self.expiry.copied_ms.load_full(), started_ms, now_ms };
         for (tenant, own) in meta.savings.iter() {
             if hold.is_learning(tenant, &own.keep, streams) {
                 return None;
@@ -163,15 +175,19 @@ impl Keeper {
         let asks = members.intersection(live).filter(|node| **node != me).map(|node| ask(&self.context, *node));
         for (node, answer) in join_all(asks).await {
             match answer {
-                Answer::Declared { declared, metadata_index } => {
+                Answer::Declared { declared, metadata_index, wants_tier } => {
                     self.known.insert(node, declared);
                     self.indexes.insert(node, metadata_index);
+                    self.want_tier.remove(&node);
+                    self.want_tier.extend(wants_tier.then_some(node));
                 }
                 // It may have told them before it went back to that release.
                 Answer::OldRelease => drop(self.known.remove(&node)),
                 Answer::Silent => {}
             }
         }
+        self.want_tier.retain(|node| members.contains(node));
+        self.context.peer_wants_tier.store(!self.want_tier.is_empty(), Ordering::Relaxed);
     }
 
     /// Makes the first table out of the files of all nodes, once.
@@ -199,9 +215,9 @@ impl Keeper {
     }
 
     /// Puts waiting changes in force whose time has come.
-    async fn enforce(&self, table: &SettingsTable, now_ms: Option<u64>) {
-        let Some(now_ms) = now_ms else { return };
-        for record in table.waiting().filter(|record| record.due_ms <= now_ms) {
+    async fn enforce(&self, table: &SettingsTable, nodes_count: usize) {
+        let now_ms = |made_ms| self.context.clocks.time_of_wait_ms(nodes_count, made_ms);
+        for record in table.waiting().filter(|record| now_ms(record.made_ms) >= Some(record.due_ms)) {
             let change = record.id;
             match self.context.meta_propose(&Command::EnforceSettings { change }).await {
                 Ok(_) => info!(change, "a change of the settings is in force and deletes data"),
@@ -217,6 +233,7 @@ enum Answer {
     Declared {
         declared: FileSettings,
         metadata_index: u64,
+        wants_tier: bool,
     },
     /// Its release does not know the question.
     OldRelease,
@@ -229,10 +246,10 @@ async fn ask(context: &NodeContext, node: u64) -> (u64, Answer) {
     let answer = match tokio::time::timeout(PATIENCE, client.settings(request)).await {
         Ok(Ok(reply)) => {
             let reply = reply.into_inner();
-            context.clocks.note(node, i64::try_from(reply.unix_ms).unwrap_or(i64::MAX));
-            let metadata_index = reply.metadata_index;
+            context.clocks.hear(node, reply.unix_ms, reply.trusted_ms.unwrap_or(reply.unix_ms), reply.has_jump);
+            let proto::SettingsReply { metadata_index, wants_tier, .. } = reply;
             let declared = FileSettings::try_from(reply);
-            declared.map_or(Answer::OldRelease, |declared| Answer::Declared { declared, metadata_index })
+            declared.map_or(Answer::OldRelease, |declared| Answer::Declared { declared, metadata_index, wants_tier })
         }
         Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => Answer::OldRelease,
         Ok(Err(_)) | Err(_) => Answer::Silent,

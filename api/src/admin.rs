@@ -9,6 +9,7 @@ mod cardinality;
 pub mod cluster;
 pub(crate) mod deletions;
 pub mod demotion;
+pub mod expiry;
 mod handler;
 pub mod healing;
 mod health;
@@ -42,6 +43,7 @@ pub trait Admin:
     + tier::TierAdmin
     + cluster::ClusterAdmin
     + demotion::DemotionAdmin
+    + expiry::ExpiryAdmin
     + healing::HealingAdmin
     + node_state::NodeStateAdmin
     + operations::OperationsAdmin
@@ -66,6 +68,7 @@ fn topics() -> Vec<(&'static str, Routes)> {
         ("cardinality", cardinality::routes()),
         ("cluster", cluster::routes()),
         ("demotion", demotion::routes()),
+        ("expiry", expiry::routes()),
         ("cluster", healing::routes()),
         ("ledger", ledger::routes()),
         ("node_state", node_state::routes()),

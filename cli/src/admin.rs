@@ -9,6 +9,7 @@ mod check;
 mod client;
 mod cluster;
 mod demotion;
+mod expiry;
 mod follow;
 mod healing;
 mod help;
@@ -102,6 +103,8 @@ enum AdminCommand {
     RemoveNode(cluster::RemoveNodeFlags),
     /// Show or change retention, replicas and other settings.
     Settings(settings::SettingsFlags),
+    /// Show why expiry waits, or confirm the time or a size limit.
+    Expiry(expiry::ExpiryFlags),
     /// Show, set and import the limits of tenants.
     Limits(limits::LimitsFlags),
     /// Create, list, rotate and revoke the tokens of clients.
@@ -171,6 +174,7 @@ pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
             AdminCommand::Spread(flags) => spread::run(&client, flags).await,
             AdminCommand::RemoveNode(flags) => cluster::remove_node(&client, flags).await,
             AdminCommand::Settings(flags) => settings::run(&client, flags).await,
+            AdminCommand::Expiry(flags) => expiry::run(&client, flags).await,
             AdminCommand::Limits(flags) => limits::run(&client, flags, offline).await,
             AdminCommand::Token(flags) => access::run(&client, flags).await,
             AdminCommand::Access(flags) => access::access(&client, flags).await,

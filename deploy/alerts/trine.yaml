@@ -164,6 +164,22 @@ groups:
         annotations:
           summary: "The search for expired data on {{ $labels.instance }} has failed for two hours."
 
+      - alert: TrineClockJumped
+        expr: trine_node_clock_jump_seconds != 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} has jumped, so expiry waits until the time is corrected or confirmed."
+
+      - alert: TrineSizeLimitWaits
+        expr: trine_store_size_limit_waiting == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The data on {{ $labels.instance }} exceeds a size limit that is not in force yet."
+
       - alert: TrineLogWritesAtRisk
         expr: trine_spread_settled_seconds < 300
         for: 2m

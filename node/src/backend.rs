@@ -200,6 +200,7 @@ impl Health for ClusterBackend {
             metadata_missing: self.cluster.metadata_missing(),
             damaged: shards(|r| r.blocks_lost > 0),
             expiring: self.expiring(),
+            expiry: admin::expiry::warnings(&self.cluster.expiry()),
             certificates: self.certificates.warnings(),
             is_open: self.cluster.is_open(),
             is_backup_damaged: self.cluster.backup_health().damaged_files > 0,

@@ -32,6 +32,8 @@
 //!   signal(u8)
 //! kind 13, change the objects in the bucket (from level 3 on):
 //!   change                                         `docs/formats/tier.md`
+//! kind 16, take back expiry that lies in the future (from level 4 on):
+//!   signal(u8) now_ms cutoffs                      these replace the cut-offs after `now_ms`
 //!
 //! version(u8 = 2), from level 2 on: the same, followed by
 //!   time_ms(u64) splits(u16)                       the leader's time, and the splits that it had applied
@@ -143,6 +145,12 @@ pub enum Entry<'a> {
         signal: Signal,
         cutoffs: Cutoffs,
     },
+    /// Replaces the cut-offs that lie after `now_ms`.
+    Rewind {
+        signal: Signal,
+        now_ms: u64,
+        cutoffs: Cutoffs,
+    },
     Delete(DeleteSeries),
     Raise {
         level: Level,
@@ -196,6 +204,13 @@ impl<'a> Entry<'a> {
                 signal => Ok(Self::SealRows(signal)),
             }),
             13 => whole(&mut r, |r| ObjectChange::decode(r).map(Self::Objects)),
+            16 => whole(&mut r, |r| {
+                Ok(Self::Rewind {
+                    signal: Signal::decode(r)?,
+                    now_ms: r.uvarint("time")?,
+                    cutoffs: Cutoffs::decode(r)?,
+                })
+            }),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -297,6 +312,14 @@ pub fn encode_compact(request: &CompactRequest) -> Vec<u8> {
 /// Encodes an entry that moves the cut-offs of a signal.
 pub fn encode_expire(signal: Signal, cutoffs: &Cutoffs) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 4, signal as u8];
+    cutoffs.encode(&mut out);
+    out
+}
+
+/// Encodes an entry that replaces the cut-offs after `now_ms`. The shard must have level 4.
+pub fn encode_rewind(signal: Signal, now_ms: u64, cutoffs: &Cutoffs) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 16, signal as u8];
+    put_uvarint(&mut out, now_ms);
     cutoffs.encode(&mut out);
     out
 }

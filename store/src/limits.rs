@@ -65,6 +65,13 @@ impl Cutoffs {
         *self = Self::new(all, names.map(|name| (&**name, self.of(name).max(to.of(name)))));
     }
 
+    /// Replaces each cut-off after `now` by that of `to`. Only a wrong clock makes such a one, and it refuses all fresh facts.
+    pub(crate) fn rewind(&mut self, now: i64, to: &Self) {
+        let choose = |own: i64, other: i64| if own > now { other.min(now) } else { own };
+        let names = self.tenants.keys().chain(to.tenants.keys());
+        *self = Self::new(choose(self.all, to.all), names.map(|name| (&**name, choose(self.of(name), to.of(name)))));
+    }
+
     /// Whether any tenant's cut-off is later than that of `other` by `step` at least.
     pub fn is_beyond(&self, other: &Self, step: i64) -> bool {
         let is_later = |here: i64, there: i64| here.saturating_sub(there) >= step && here > there;

@@ -106,7 +106,7 @@ pub(super) fn split(situation: &Situation<'_>) -> Option<Command> {
     // Both halves have all blocks until they are compacted, and the load is an average over minutes.
     let has_rested = |shard: u32| {
         let last = meta.splits.done.iter().rfind(|done| done.shard == shard || done.child == shard);
-        last.is_none_or(|done| now_ms >= done.time_ms.saturating_add(situation.policy.rest_ms))
+        last.is_none_or(|done| now_ms.abs_diff(done.time_ms) >= situation.policy.rest_ms)
     };
     let share = |used: f64, setting| {
         Some(rows.get(None, setting)).filter(|most| *most > 0).map_or(0.0, |most| used / most as f64)

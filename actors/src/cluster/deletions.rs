@@ -104,7 +104,10 @@ impl Cluster {
 
     /// Takes a request back. Returns once queries see the lines again that are still there.
     pub async fn cancel_line_delete(&self, tenant: &str, id: u64, is_forced: bool) -> Result<(), LineDeleteError> {
-        let at_ms = self.time_of_change().await?;
+        let now_ms = self.time_of_change().await?;
+        let meta = self.context.meta();
+        let of_wait = |request: &LineDelete| self.context.clocks.time_of_wait_ms(meta.nodes_in_use(), request.made_ms);
+        let at_ms = meta.line_deletes.get(id).and_then(of_wait).unwrap_or(now_ms);
         self.change_line_delete(id, LineDeleteChange::Cancel { tenant: tenant.to_owned(), id, is_forced, at_ms }).await
     }
 

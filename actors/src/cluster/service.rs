@@ -11,7 +11,7 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_raft::{ProposeError, Readers};
 
 use super::services::Services;
-use super::{blocks, flush, settings, upgrade};
+use super::{blocks, expiry, flush, settings, upgrade};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::error::wire_text::Refusal;
@@ -19,13 +19,13 @@ use crate::rpc::MESSAGE_BYTES_MAX;
 use crate::rpc::outcome::to_proto;
 use crate::rpc::proto::node_server::{Node, NodeServer};
 use crate::rpc::proto::{
-    AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply,
-    FlushRequest, FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply,
-    LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, NotesReply, NotesRequest,
-    PartResult, ProgressReply, ProgressRequest, ProposeReply, ProposeRequest, QueriesReply, QueriesRequest,
-    ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest,
-    StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply, SubmitRequest,
-    TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
+    AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, ExpiryReply,
+    ExpiryRequest, FlushReply, FlushRequest, FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply,
+    JoinRequest, LedgerReply, LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest,
+    NotesReply, NotesRequest, PartResult, ProgressReply, ProgressRequest, ProposeReply, ProposeRequest, QueriesReply,
+    QueriesRequest, ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply,
+    SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply,
+    SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::rpc::proto::{SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
@@ -213,6 +213,12 @@ impl Node for NodeService {
         self.check(request.to.as_ref())?;
         let reply = settings::answer_settings(&self.context, &request);
         reply.map(Response::new).map_err(|e| Status::invalid_argument(e.to_string()))
+    }
+
+    async fn expiry(&self, request: Request<ExpiryRequest>) -> Result<Response<ExpiryReply>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        Ok(Response::new(expiry::carry_out(&self.context, &self.services, &request).await))
     }
 
     async fn rules(&self, request: Request<RulesRequest>) -> Result<Response<RulesReply>, Status> {

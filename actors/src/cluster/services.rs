@@ -15,6 +15,7 @@ use crate::integrity::ledger::NodeLedger;
 use crate::integrity::scrub::Scrubber;
 use crate::reconciler;
 use crate::reconciler::salvage::Salvage;
+use crate::retention::size_limits::SizeLimits;
 use crate::ruler::Ruler;
 use crate::ruler::keep::Copier;
 use crate::scatter::ClusterScatter;
@@ -35,6 +36,7 @@ pub(crate) struct Services {
     pub(super) expiry: Arc<Expiry>,
     /// Oldest times that all nodes have room for.
     pub(super) room: Arc<Room>,
+    pub(super) size_limits: Arc<SizeLimits>,
     /// Bounds how much is compacted at a time.
     pub(super) merges: Arc<Merges>,
     pub(super) new_blocks: Arc<NewBlocks>,
@@ -82,6 +84,7 @@ impl Services {
             scatter: Arc::new(scatter.clone()),
             ledger: ledger.clone(),
             limits: limits.clone(),
+            size_limits: Arc::new(SizeLimits::open(config)),
             room: room.clone(),
         };
         let scraper = Arc::new(Scraper::new(env, &config.ruler.tenant, context.budget.shares.scrape));

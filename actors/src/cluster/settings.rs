@@ -134,5 +134,13 @@ pub(super) fn answer_settings(
     };
     let reply = proto::SettingsReply::from(FileSettings::from(&context.config));
     let frees_bytes = change.map_or(0, |change| frees_bytes(context, &change));
-    Ok(proto::SettingsReply { unix_ms: unix_ms(), frees_bytes, metadata_index: context.meta_index(), ..reply })
+    Ok(proto::SettingsReply {
+        unix_ms: unix_ms(),
+        trusted_ms: Some(context.clocks.trusted_ms()),
+        has_jump: context.clocks.jump_ms() != 0,
+        wants_tier: context.config.enables_tier,
+        frees_bytes,
+        metadata_index: context.meta_index(),
+        ..reply
+    })
 }

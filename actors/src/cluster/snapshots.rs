@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::join_all;
 use tracing::{info, warn};
@@ -85,18 +85,22 @@ pub(super) async fn expire(context: Arc<NodeContext>) {
     let keep = Duration::from_millis(context.config.snapshots_keep_ms);
     while !keep.is_zero() {
         let dir = context.config.data_dir.join(SNAPSHOTS_DIR);
-        if let Ok(Err(error)) = context.pool.run(move || remove_older(&dir, keep)).await {
+        let own = context.clone();
+        let is_old = move |made_ms| own.clocks.age_ms(made_ms) > own.config.snapshots_keep_ms;
+        if let Ok(Err(error)) = context.pool.run(move || remove_older(&dir, is_old)).await {
             warn!(%error, "a snapshot that has expired could not be removed");
         }
         tokio::time::sleep(keep.min(EXPIRE_EVERY)).await;
     }
 }
 
-fn remove_older(dir: &Path, keep: Duration) -> io::Result<()> {
+fn remove_older(dir: &Path, is_old: impl Fn(u64) -> bool) -> io::Result<()> {
     for snapshot in fs::read_dir(dir).into_iter().flatten() {
         let snapshot = snapshot?;
         let found = snapshot.metadata()?;
-        if found.is_dir() && found.modified()?.elapsed().is_ok_and(|age| age > keep) {
+        if found.is_dir()
+            && found.modified()?.duration_since(UNIX_EPOCH).is_ok_and(|made| is_old(made.as_millis() as u64))
+        {
             fs::remove_dir_all(snapshot.path())?;
             info!(snapshot = %snapshot.path().display(), "removed a snapshot that has expired");
         }

@@ -1,5 +1,9 @@
-//! The wall clock. No decision about stored data depends on it; spans of time are measured with `Instant`.
+//! The wall clock. It may jump, so data is deleted only by the trusted time of `clock_skew`.
+//! Spans of time are measured with `Instant`.
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Lead from which on a stored time is the work of a wrong clock. Clocks of serving nodes differ by less.
+pub(crate) const FUTURE_MS: u64 = 10 * 60_000;
 
 #[expect(clippy::disallowed_methods, reason = "the owner of the wall clock")]
 fn since_epoch() -> Duration {

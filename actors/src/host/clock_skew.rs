@@ -3,7 +3,10 @@
 //! A node whose clock is far behind refuses fresh data as data of the future, and one far ahead refuses it as too old. Neither
 //! is the client's fault, so such a node serves nobody until its clock is right. Each answer between nodes has the `date` of
 //! HTTP, so no message needs a field for it.
+mod trusted;
+
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
@@ -29,6 +32,7 @@ pub(crate) struct ClockSkew {
     seen: Mutex<BTreeMap<u64, Seen>>,
     /// Seconds by which this node's clock is ahead of most others; 0 while it is right.
     wrong_s: AtomicI64,
+    trusted: trusted::Trusted,
 }
 
 /// The clock of another node.
@@ -38,10 +42,16 @@ struct Seen {
     theirs_ms: i64,
     /// Time by which this node's clock was ahead of it, in ms.
     ahead_ms: i64,
+    /// Whether that node has reported an unconfirmed jump.
+    has_jump: bool,
     at: Instant,
 }
 
 impl Seen {
+    fn new(theirs_ms: i64) -> Self {
+        Self { theirs_ms, ahead_ms: unix_ms() as i64 - theirs_ms, has_jump: false, at: Instant::now() }
+    }
+
     fn is_fresh(&self) -> bool {
         self.at.elapsed() < FRESH
     }
@@ -52,11 +62,20 @@ impl Seen {
     }
 }
 
+fn median(own_ms: u64, others: &BTreeMap<u64, Seen>, nodes_count: usize) -> Option<u64> {
+    let others = others.values().filter(|seen| seen.is_fresh()).map(Seen::now_ms);
+    let mut times: Vec<i64> = others.chain([own_ms as i64]).collect();
+    times.sort_unstable();
+    // Of two in the middle the earlier one, because a late time deletes data.
+    let median = times[(times.len() - 1) / 2];
+    (times.len() * 2 > nodes_count).then(|| u64::try_from(median).unwrap_or(0))
+}
+
 impl ClockSkew {
     /// `future_ms_max` is how far ahead of this node's clock data may be.
-    pub(crate) fn new(future_ms_max: u64) -> Self {
+    pub(crate) fn new(future_ms_max: u64, data_dir: &Path) -> Self {
         let limit_ms = i64::try_from(future_ms_max / 2).unwrap_or(i64::MAX).max(LIMIT_LEAST_MS);
-        Self { limit_ms, seen: Mutex::default(), wrong_s: AtomicI64::new(0) }
+        Self { limit_ms, seen: Mutex::default(), wrong_s: AtomicI64::new(0), trusted: trusted::Trusted::open(data_dir) }
     }
 
     /// Compares with the date of an answer that `node` has just given.
@@ -67,21 +86,14 @@ impl ClockSkew {
     }
 
     /// Compares with the time of an answer that `node` has just given, in Unix ms.
-    pub(crate) fn note(&self, node: u64, theirs_ms: i64) {
-        let seen = Seen { theirs_ms, ahead_ms: unix_ms() as i64 - theirs_ms, at: Instant::now() };
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(node, seen);
+    fn note(&self, node: u64, theirs_ms: i64) {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Seen::new(theirs_ms));
     }
 
-    /// The time by the clocks of most nodes, in Unix ms. One wrong clock never moves it ahead. `None` unless the clocks of more
-    /// than half of the cluster's nodes are known.
-    pub(crate) fn median_ms(&self, nodes_count: usize) -> Option<u64> {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let others = seen.values().filter(|seen| seen.is_fresh()).map(Seen::now_ms);
-        let mut times: Vec<i64> = others.chain([unix_ms() as i64]).collect();
-        times.sort_unstable();
-        // Of two in the middle the earlier one, because a late time deletes data.
-        let median = times[(times.len() - 1) / 2];
-        (times.len() * 2 > nodes_count).then(|| u64::try_from(median).unwrap_or(0))
+    /// The time by the wall clocks of most nodes, in Unix ms. It follows a jump of all clocks, so it must delete nothing.
+    /// `None` unless the clocks of more than half of the cluster's nodes are known.
+    pub(crate) fn wall_ms(&self, nodes_count: usize) -> Option<u64> {
+        median(unix_ms(), &self.seen.lock().unwrap_or_else(PoisonError::into_inner), nodes_count)
     }
 
     /// Decides whether this node's clock is wrong: it is if it differs from those of more than half of the cluster's nodes.
@@ -130,7 +142,7 @@ mod tests {
             (5, &[400, 400, 0], None),
             (5, &[400, 400, 400, 0], Some(400)),
         ] {
-            let clocks = ClockSkew::new(600_000);
+            let clocks = ClockSkew::new(600_000, tempfile::tempdir().unwrap().path());
             ahead_s.iter().zip(1..).for_each(|(seconds, node)| clocks.note(node, unix_ms() as i64 - seconds * 1000));
             clocks.decide(nodes_count);
             assert_eq!(clocks.wrong_s(), wrong_s, "{nodes_count} {ahead_s:?}");
@@ -139,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_date_is_compared_and_a_clock_that_is_set_right_serves_again() {
-        let clocks = ClockSkew::new(600_000);
+        let clocks = ClockSkew::new(600_000, tempfile::tempdir().unwrap().path());
         clocks.compare(1, "Thu, 01 Jan 1970 00:00:00 GMT");
         clocks.compare(2, "Thu, 01 Jan 1970 00:00:00 GMT");
         clocks.compare(2, "no date");
@@ -167,9 +179,10 @@ mod tests {
             (5, &[0], None),
             (5, &[0, 0, YEAR_S, -YEAR_S], Some(0)),
         ] {
-            let clocks = ClockSkew::new(600_000);
+            let clocks = ClockSkew::new(600_000, tempfile::tempdir().unwrap().path());
             let now_ms = unix_ms() as i64;
-            ahead_s.iter().zip(1..).for_each(|(seconds, node)| clocks.note(node, now_ms + seconds * 1000));
+            let times = ahead_s.iter().map(|seconds| (now_ms + seconds * 1000).unsigned_abs());
+            times.zip(1..).for_each(|(time_ms, node)| clocks.hear(node, time_ms, time_ms, false));
             let median_s = clocks.median_ms(nodes_count).map(|ms| (ms as i64 - now_ms + 500).div_euclid(1000));
             // A busy machine may pause here for some seconds.
             let is_near =

@@ -101,6 +101,11 @@ impl DiskGuard {
         self.full.load(Ordering::Relaxed)
     }
 
+    /// Whether less than a twentieth of the disk is left above the reserve.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.free_bytes() < self.reserve_bytes.saturating_add(self.total_bytes / RESERVE_PART)
+    }
+
     /// Whether there is room for what other leaders send.
     pub fn admits_appends(&self) -> bool {
         !self.is_full() || self.free_bytes() >= self.reserve_bytes / 2

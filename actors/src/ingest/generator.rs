@@ -119,7 +119,7 @@ impl Generators {
     fn due(&self, interval_ms: i64) -> Vec<(ShardHandle, Due)> {
         let now_ms = now_ms(&self.context);
         // A wrong time in samples would stay, so they wait until the clocks of most nodes are known.
-        let is_timed = self.context.clocks.median_ms(self.context.meta().nodes_in_use()).is_some();
+        let is_timed = self.context.clocks.wall_ms(self.context.meta().nodes_in_use()).is_some();
         let mut all = Vec::new();
         for handle in self.context.handles().values() {
             let status = handle.observed().generator.load();
@@ -177,6 +177,6 @@ impl Generators {
 /// The time for entries and samples, Unix ms.
 fn now_ms(context: &NodeContext) -> i64 {
     let own_ms = unix_ms();
-    let median_ms = context.clocks.median_ms(context.meta().nodes_in_use());
+    let median_ms = context.clocks.wall_ms(context.meta().nodes_in_use());
     median_ms.filter(|median_ms| median_ms.abs_diff(own_ms) > SKEW_MS_MAX).unwrap_or(own_ms) as i64
 }

@@ -93,6 +93,10 @@ impl Spreader {
         if !self.context.meta.get().is_some_and(|m| m.group.is_leader()) || self.context.meta().cluster.is_empty() {
             return;
         }
+        // The horizon never moves back. Lines that need a later one ask for it themselves.
+        if self.context.clocks.is_disproved() || self.context.clocks.wrong_s().is_some() {
+            return;
+        }
         let horizon_ns = self.context.meta().places.horizon_ns;
         let Some(to_ns) =
             raise_to(horizon_ns, self.context.config.newest_ns(), ns_of(self.context.config.spread_lead_ms))

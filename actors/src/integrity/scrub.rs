@@ -98,8 +98,9 @@ impl Scrubber {
         let mut ticks = tokio::time::interval(TICK.min(Duration::from_millis(interval_ms)));
         loop {
             ticks.tick().await;
-            last_ms = last_ms.max(self.progress().finished_unix_ms);
-            if unix_ms().saturating_sub(last_ms) >= interval_ms && self.context.ready().is_ok() {
+            last_ms = Some(self.progress().finished_unix_ms).filter(|ms| *ms > 0).unwrap_or(last_ms);
+            // A time in the future says nothing, and the next scrub replaces it.
+            if unix_ms().abs_diff(last_ms) >= interval_ms && self.context.ready().is_ok() {
                 self.start(true);
             }
         }

@@ -176,6 +176,10 @@ impl MetaState {
             Command::ChangeWriters(change) => self.change_writers(change),
             Command::SetView { tenant, id, view } => replied(self.set_view((tenant, id), view)),
             Command::ChangeSavings { tenant, change } => replied(self.change_savings(tenant, change)),
+            Command::RewindTimes { now_ms } => {
+                self.rewind_times(now_ms);
+                Reply::Done
+            }
             Command::UseNewDefaults => {
                 self.has_new_defaults = self.level >= Level::THIRD;
                 Reply::Done

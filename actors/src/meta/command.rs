@@ -237,6 +237,10 @@ pub enum Command {
         change: Change,
     },
     ChangeWriters(super::WritersChange),
+    /// Moves times that lie in the future to this Unix ms. From level 4 on.
+    RewindTimes {
+        now_ms: u64,
+    },
 }
 
 /// Answer to a command.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::rewind::Rewind;
 use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
 
@@ -77,6 +78,14 @@ impl Elections {
             *elected = fresh();
         }
         Ok(elected)
+    }
+
+    /// A lease in the future would prevent every failover.
+    pub(super) fn rewind(&mut self, rewind: &mut Rewind) {
+        for elected in self.0.values_mut().flat_map(BTreeMap::values_mut) {
+            rewind.bound(&mut elected.since_ms);
+            rewind.bound(&mut elected.received_ms);
+        }
     }
 
     /// Forgets the silent pairs of all tenants if the memory is full. Returns whether another pair fits.

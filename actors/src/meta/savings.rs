@@ -7,6 +7,7 @@ use trine_query::savings::{Change, Savings};
 use trine_store::model::{Signal, TENANT_BYTES_MAX};
 
 use super::command::{Command, Reply};
+use super::rewind::Rewind;
 use super::settings::{Setting, SettingsRows};
 use super::state::MetaState;
 use crate::config::retention_periods::rank;
@@ -39,6 +40,21 @@ impl SavingsTable {
         self.tenants.clone_from(&backup.tenants);
         self.changes = self.changes.saturating_add(backup.changes).saturating_add(u64::from(self.changes > 0));
         self.last_id = self.last_id.max(backup.last_id);
+    }
+
+    /// A drop rule with an end in the future would go on dropping.
+    pub(super) fn rewind(&mut self, rewind: &mut Rewind) {
+        for rules in self.tenants.values_mut().map(Arc::make_mut) {
+            let moved = rewind.moved;
+            let drops = rules.drop.iter_mut().flat_map(|rule| [&mut rule.from_ms, &mut rule.until_ms]);
+            drops
+                .chain(rules.keep.iter_mut().map(|rule| &mut rule.created_ms))
+                .for_each(|time_ms| rewind.bound(time_ms));
+            if rewind.moved > moved {
+                (self.changes, self.last_id) = (self.changes.saturating_add(1), self.last_id.saturating_add(1));
+                rules.version = self.last_id;
+            }
+        }
     }
 
     /// Ids follow the clock, because shards may know rules that metadata from an older copy has lost.

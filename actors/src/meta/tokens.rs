@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use trine_store::model::TENANT_BYTES_MAX;
 
 use super::command::Reply;
+use super::rewind::Rewind;
 use super::state::MetaState;
 use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
@@ -84,6 +85,20 @@ impl Tokens {
             self.records.entry(token.name.clone()).or_insert_with(|| token.clone());
         }
         self.changes += 1;
+    }
+
+    /// Gives tokens that were made or rotated in the future the lifetime that was asked for.
+    pub(super) fn rewind(&mut self, rewind: &mut Rewind) {
+        for token in self.records.values_mut() {
+            // The end of an older token may be right.
+            let is_new = token.values.iter().all(|value| rewind.is_future(value.made_ms));
+            let made_ms = token.values.iter().map(|value| value.made_ms).max().unwrap_or(0);
+            let by_ms = token.values.iter_mut().map(|value| rewind.event(&mut value.made_ms)).max().unwrap_or(0);
+            let ends =
+                token.values.iter_mut().map(|value| &mut value.ends_ms).chain(is_new.then_some(&mut token.ends_ms));
+            ends.filter(|ends_ms| **ends_ms >= made_ms).for_each(|ends_ms| *ends_ms -= by_ms);
+            self.changes += u64::from(by_ms > 0);
+        }
     }
 
     /// Takes a new token. Repeating it changes nothing.

@@ -13,7 +13,6 @@ use trine_store::rows::{self, RowsView};
 
 use crate::context::NodeContext;
 use crate::error::chain;
-use crate::host::clock::unix_ms;
 use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
 
 /// No write begins so shortly before the end of a cancel window.
@@ -55,7 +54,7 @@ pub(crate) struct CopyGuard {
 
 impl CopyGuard {
     pub(crate) fn new(context: &NodeContext, tenant: &str) -> Self {
-        Self::at(&context.meta(), tenant, unix_ms())
+        Self::at(&context.meta(), tenant, context.clocks.trusted_ms())
     }
 
     fn at(meta: &MetaState, tenant: &str, now_ms: u64) -> Self {
@@ -85,7 +84,7 @@ impl CopyGuard {
 
     /// Fails if a request has come or changed since the read began.
     fn check(&self, context: &NodeContext) -> Result<(), Overtaken> {
-        let (meta, now_ms) = (context.meta(), unix_ms());
+        let (meta, now_ms) = (context.meta(), context.clocks.trusted_ms());
         let is_overtaken = meta.line_deletes.requests().iter().any(|request| self.is_overtaken_by(request, now_ms));
         if is_overtaken { Err(Overtaken) } else { Ok(()) }
     }
@@ -95,7 +94,7 @@ impl CopyGuard {
         self.check(context)?;
         let outcome = write.await;
         // A removal overtakes only the writes that are under way, so these tasks are few.
-        for request in self.repeats(&context.meta(), unix_ms()) {
+        for request in self.repeats(&context.meta(), context.clocks.trusted_ms()) {
             tokio::spawn(repeat(context.clone(), request));
         }
         self.check(context).map(|()| outcome)

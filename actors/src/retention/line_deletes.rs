@@ -61,7 +61,7 @@ pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), N
         }
         LineDeleteState::Hidden => {
             // One node's clock may be wrong, and lines that it removed early would be gone.
-            let is_due = context.clocks.median_ms(meta.nodes_in_use()).is_some_and(|now_ms| now_ms > request.due_ms);
+            let is_due = context.clocks.time_of_wait_ms(meta.nodes_in_use(), request.made_ms) > Some(request.due_ms);
             let is_removing = |other: &&LineDelete| matches!(other.state, LineDeleteState::Removing { .. });
             if !is_due || meta.line_deletes.requests().iter().filter(is_removing).count() >= REMOVING_MAX {
                 return Ok(());

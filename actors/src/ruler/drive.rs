@@ -33,7 +33,7 @@ pub(super) const CATCH_UP_MS: i64 = 60 * 60 * 1000;
 const HOLE_CATCH_UP_MS_MIN: i64 = 15 * 1000;
 
 /// Differences between clocks up to this are waited for.
-const LAG_MS_MAX: i64 = 5 * 60 * 1000;
+pub(super) const LAG_MS_MAX: i64 = 5 * 60 * 1000;
 
 /// The group belongs to another node now.
 #[derive(Debug)]
@@ -71,6 +71,19 @@ struct Round {
     took: Duration,
     /// Unix ms at which the last try began.
     began_ms: i64,
+}
+
+/// Moves the times that a wrong clock has left in the future. A pending alert would never fire with them.
+fn rewind(state: &mut GroupState, newest_ms: i64) {
+    state.evaluated_ms = newest_ms;
+    state.alerts_from_ms = state.alerts_from_ms.min(newest_ms);
+    for alert in state.rules.iter_mut().flat_map(|rule| rule.alerts.values_mut()) {
+        // A firing alert keeps the time for which it was pending, or it would be pending again.
+        alert.active_ms -= (alert.fired_ms.unwrap_or(alert.active_ms) - newest_ms).max(0);
+        for time_ms in [&mut alert.fired_ms, &mut alert.kept_since_ms, &mut alert.resolved_ms].into_iter().flatten() {
+            *time_ms = newest_ms.min(*time_ms);
+        }
+    }
 }
 
 impl<G: RuleEnv> Drive<G> {
@@ -128,7 +141,14 @@ impl<G: RuleEnv> Drive<G> {
     /// Evaluates the group at its next time, unless the data turn out to have a hole.
     async fn step(&mut self, saved: &mut Saved<G::Registers>, state: &mut GroupState) -> Result<(), Lost> {
         let at_ms = self.next(state);
-        self.env.reach(at_ms).await;
+        let is_far_ahead = |time_ms: i64| time_ms - self.env.now_ms() > LAG_MS_MAX;
+        if !is_far_ahead(state.evaluated_ms) {
+            self.env.reach(at_ms).await;
+        }
+        if is_far_ahead(at_ms) {
+            // The clock was set back. The group starts again, and its takeover goes back to the present.
+            return Err(Lost);
+        }
         self.take_accepted(state);
         let started = Instant::now();
         let which = if at_ms < state.alerts_from_ms { Which::Recording } else { self.all_rules() };
@@ -214,8 +234,7 @@ impl<G: RuleEnv> Drive<G> {
         // The clock of this node may lag. A time that has been evaluated must not be evaluated again, because alerts may have
         // changed since. So the group waits, unless the last owner's clock was far ahead.
         if state.evaluated_ms - newest_ms > self.lag_ms_max {
-            state.evaluated_ms = newest_ms;
-            state.alerts_from_ms = state.alerts_from_ms.min(newest_ms);
+            rewind(&mut state, newest_ms);
         }
         // Clients see the alerts from now on.
         self.shown.set(state.clone());

@@ -136,6 +136,12 @@ impl Copier {
         i64::try_from(self.context.clocks.median_ms(self.context.meta().nodes_in_use())?).ok()
     }
 
+    /// Whether a wrong clock has left this position.
+    fn is_future(&self, until_ms: i64) -> bool {
+        let now_ms = self.context.clocks.settled_ms(self.context.meta().nodes_in_use());
+        now_ms.is_some_and(|now_ms| until_ms.unsigned_abs() > now_ms)
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

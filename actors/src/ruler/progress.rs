@@ -37,6 +37,8 @@ impl Ruler {
 
     /// Whether a shard has lacked its majority after this Unix ms.
     pub(crate) fn had_outage_since(&self, since_ms: i64) -> bool {
-        self.outage.load().as_ref().is_some_and(|outage| outage.end_ms.is_none_or(|end_ms| end_ms > since_ms))
+        // An end in the future comes from a clock that was corrected since.
+        let is_recent = |end_ms: i64| end_ms > since_ms && end_ms <= self.clock().now_ms();
+        self.outage.load().as_ref().is_some_and(|outage| outage.end_ms.is_none_or(is_recent))
     }
 }

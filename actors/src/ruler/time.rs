@@ -1,6 +1,7 @@
 //! Time by which rules are evaluated.
 use std::time::Duration;
 
+use super::drive::LAG_MS_MAX;
 use crate::config::RulerClock;
 use crate::host::clock::unix_ms;
 
@@ -16,12 +17,13 @@ impl RulerClock {
         }
     }
 
-    /// Returns once the clock shows `time_ms`.
+    /// Returns once the clock shows `time_ms`, or has been set far back.
     pub(crate) async fn reach(&self, time_ms: i64) {
         match self {
             Self::System => {
-                while let Some(left_ms) = u64::try_from(time_ms - self.now_ms()).ok().filter(|left_ms| *left_ms > 0) {
-                    tokio::time::sleep(Duration::from_millis(left_ms.min(LOOK_EVERY_MS))).await;
+                let awaited = self.now_ms() - LAG_MS_MAX..time_ms;
+                while let Some(now_ms) = Some(self.now_ms()).filter(|now_ms| awaited.contains(now_ms)) {
+                    tokio::time::sleep(Duration::from_millis(time_ms.abs_diff(now_ms).min(LOOK_EVERY_MS))).await;
                 }
             }
             Self::Set(time) => {

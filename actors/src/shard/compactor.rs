@@ -10,12 +10,12 @@ use futures::FutureExt;
 use tokio::sync::watch;
 use tokio::task::JoinError;
 use tracing::{debug, warn};
-use trine_store::entry::{encode_age_streams, encode_compact, encode_expire};
+use trine_store::entry::{encode_age_streams, encode_compact, encode_expire, encode_rewind};
 use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
 use trine_store::shard::{self, BlockEntry, CompactRequest, CompactionPolicy, ShardView, expiry, plan};
 
-use super::cutoffs::{cutoffs_of, needed};
+use super::cutoffs::{cutoffs_of, is_in_future, needed};
 use super::evicted::{cold_inputs, is_worth_rewrite};
 use super::expiry::Expiry;
 use super::handle::{ShardHandle, SubmitError};
@@ -84,7 +84,8 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
             () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks(|block| block.cold.is_none()) => {}
         }
         let is_leader = statuses.borrow_and_update().is_leader;
-        if !is_leader || is_empty(&handle) {
+        // Any cut-off may turn out to lie in the future, once the clock is corrected.
+        if !is_leader || is_empty(&handle) && !handle.has_future_cutoff(0) {
             // Only an election or an entry brings work.
             tokio::select! {
                 _ = stop.changed() => return,
@@ -151,6 +152,12 @@ async fn look(
     let view = handle.view();
     let agreed = config.expiry.agreed(handle.replica);
     let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
+    if let Some(((ages, _), settled_ms)) = agreed.as_ref().zip(config.expiry.settled_ms())
+        && handle.observed().level() >= Level::FOURTH
+        && handle.has_future_cutoff(settled_ms)
+    {
+        return rewind(handle, ages, settled_ms).await;
+    }
     for signal in Signal::ALL {
         let found = match &agreed {
             Some(agreed) => unexpired.search(&view, signal, agreed).await,
@@ -178,7 +185,19 @@ async fn look(
     if !handle.observed().pending.load().is_empty() {
         return Ok(());
     }
-    plan_compactions(handle, config, searched, now_ms).await
+    // Merges delete nothing by this time, so they need not wait for its confirmation.
+    let merge_ms = if config.expiry.settled_ms().is_some() { now_ms } else { now_ms.max(unix_ms()) };
+    plan_compactions(handle, config, searched, merge_ms).await
+}
+
+/// Takes back cut-offs in the future. Facts that no compaction has removed yet are seen again.
+async fn rewind(handle: &ShardHandle, ages: &RetentionPeriods, now_ms: u64) -> Result<(), SubmitError> {
+    let view = handle.view();
+    for signal in Signal::ALL.into_iter().filter(|signal| is_in_future(&view, *signal, now_ms)) {
+        handle.propose(encode_rewind(signal, now_ms, &ages.cutoffs(signal, now_ms)), false).await?;
+        warn!(shard = handle.shard, signal = signal.as_str(), "took back expiry that a wrong clock had moved ahead");
+    }
+    Ok(())
 }
 
 async fn plan_compactions(

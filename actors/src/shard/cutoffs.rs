@@ -1,7 +1,7 @@
 //! The cut-offs of a shard: those that it has, and those that are worth an entry.
 //!
-//! A cut-off never moves back. A tenant therefore gets one only once it has facts to expire. Until then, a longer retention
-//! makes room for older data, such as the history of a Prometheus.
+//! A cut-off moves back only from the future. A tenant therefore gets one only once it has facts to expire. Until then, a
+//! longer retention makes room for older data, such as the history of a Prometheus.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use trine_store::tsdb::MetricsView;
 
 use super::handle::ShardHandle;
 use super::room::unit_of;
+use crate::host::clock::FUTURE_MS;
 use crate::host::level::{Level, number_of};
 use crate::meta::MetaState;
 
@@ -28,6 +29,13 @@ pub(super) fn cutoffs_of(view: &ShardView, signal: Signal) -> Arc<Cutoffs> {
     }
 }
 
+/// Whether a wrong clock has moved the expiry of a signal beyond the present.
+pub(super) fn is_in_future(view: &ShardView, signal: Signal, now_ms: u64) -> bool {
+    let cutoff_ms = u64::try_from(cutoffs_of(view, signal).greatest() / unit_of(signal)).unwrap_or(0);
+    let streams_ms = if signal == Signal::Logs { view.logs.hidden.ages.now_ms } else { 0 };
+    cutoff_ms.max(streams_ms) > now_ms.saturating_add(FUTURE_MS)
+}
+
 impl MetaState {
     /// Whether leaders refuse facts before their cut-offs. Nodes of releases before level 3 would not tell their clients.
     pub(crate) fn leaders_refuse_expired(&self) -> bool {
@@ -36,6 +44,11 @@ impl MetaState {
 }
 
 impl ShardHandle {
+    pub(crate) fn has_future_cutoff(&self, now_ms: u64) -> bool {
+        let view = self.view();
+        Signal::ALL.into_iter().any(|signal| is_in_future(&view, signal, now_ms))
+    }
+
     /// Unix ms before which this replica hides a tenant's facts, whatever the retention is now.
     pub(crate) fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
         match cutoffs_of(&self.view(), signal).of(tenant) {
@@ -87,4 +100,30 @@ fn with_old_rows(view: &RowsView, wanted: &Cutoffs) -> Option<BTreeSet<Arc<str>>
 
 fn begin_before<'t>(times: impl Iterator<Item = (&'t str, i64, i64)>, wanted: &Cutoffs) -> BTreeSet<Arc<str>> {
     times.filter(|(tenant, min, _)| *min < wanted.of(tenant)).map(|(tenant, ..)| tenant.into()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use trine_store::entry::{encode_age_streams, encode_expire, encode_raise, encode_rewind};
+    use trine_store::limits::{AgesChange, StreamAge};
+    use trine_store::shard::{LogPosition, ShardConfig, ShardState};
+
+    use super::*;
+
+    #[test]
+    fn only_expiry_in_the_future_is_taken_back_and_only_from_level_4_on() {
+        let rewind = encode_rewind(Signal::Logs, 9, &Cutoffs::new(2, []));
+        assert_eq!(rewind, [1, 16, 2, 9, 2, 0, 0, 0, 0, 0, 0, 0, 0]);
+        let rules = vec![("a".into(), Some([StreamAge { matchers: Vec::new(), kept_ms: 1 }].into()))];
+        let ages = encode_age_streams(&AgesChange { now_ms: 99, rules });
+        let expire = encode_expire(Signal::Logs, &Cutoffs::new(i64::MIN, [("past", 9_000_000), ("future", i64::MAX)]));
+        for (level, cutoff, streams_ms) in [(Level::THIRD, i64::MAX, 99), (Level::FOURTH, 2, 9)] {
+            let mut state = ShardState::new(0, ShardConfig::default(), None);
+            for (index, entry) in (1..).zip([&encode_raise(level), &ages, &expire, &rewind]) {
+                state.apply(LogPosition { term: 1, leader: 1, index }, entry).unwrap();
+            }
+            let cutoffs = ["past", "future", "other"].map(|tenant| state.limits().cutoffs(Signal::Logs).of(tenant));
+            assert_eq!((cutoffs, state.limits().lines.ages.now_ms), ([9_000_000, cutoff, i64::MIN], streams_ms));
+        }
+    }
 }

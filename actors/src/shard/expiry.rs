@@ -18,6 +18,8 @@ const FRESH: Duration = Duration::from_secs(30);
 pub struct Expiry {
     agreed: ArcSwapOption<Agreed>,
     failed: AtomicU64,
+    /// Unix ms of the last news, or 0 while a clock is in doubt.
+    settled_ms: AtomicU64,
     /// Unix ms up to which all shards have copied, by the id of the keep rule.
     pub(crate) copied_ms: ArcSwap<BTreeMap<u64, i64>>,
 }
@@ -57,6 +59,15 @@ impl Expiry {
         self.agreed.store(
             agreed.map(|(ages, now_ms)| Arc::new(Agreed { ages, streams, now_ms, at: Instant::now(), next_replica })),
         );
+    }
+
+    pub(crate) fn set_settled(&self, now_ms: Option<u64>) {
+        self.settled_ms.store(now_ms.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// The time in Unix ms that may take cut-offs back. It applies only while [`Self::agreed`] has a retention.
+    pub(super) fn settled_ms(&self) -> Option<u64> {
+        Some(self.settled_ms.load(Ordering::Relaxed)).filter(|now_ms| *now_ms > 0)
     }
 
     /// The rules for log streams. They count only while [`Self::agreed`] has a retention.

@@ -52,6 +52,13 @@ impl Room {
         self.block_bytes_max.iter().zip(bytes).for_each(|(max, n)| max.store(n, Ordering::Relaxed));
     }
 
+    /// Forgets times after `now_ms`, which a wrong clock has left.
+    pub(crate) fn rewind(&self, now_ms: i64) {
+        for from_ms in self.from_ms.iter().filter(|from_ms| from_ms.load(Ordering::Relaxed) > now_ms) {
+            from_ms.store(i64::MIN, Ordering::Relaxed);
+        }
+    }
+
     /// What has no room any more does not get it back: it may be gone.
     pub(crate) fn advance(&self, from_ms: [i64; Signal::ALL.len()]) {
         for (signal, ms) in Signal::ALL.into_iter().zip(from_ms) {

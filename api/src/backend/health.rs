@@ -30,6 +30,8 @@ pub struct Troubles {
     pub damaged: Vec<u32>,
     /// Other machines reach the node-to-node port, and nobody has to prove that it is a node.
     pub is_open: bool,
+    /// Sentences about a jump of the clock, or about size limits that wait.
+    pub expiry: Vec<String>,
     /// The cluster was restored from a backup, and no operator has confirmed that yet.
     pub is_restore_unconfirmed: bool,
     /// A verification has found damage in the backups, and it is not mended yet.

@@ -3,12 +3,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use trine_protocol::admin::{
-    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminForgotten, AdminHealing,
-    AdminLedger, AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState,
-    AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings,
-    AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade, AdminVerification,
-    FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest,
-    TokenSecret,
+    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten,
+    AdminHealing, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation,
+    AdminOperationState, AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode,
+    AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade,
+    AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest,
+    TokenRequest, TokenSecret,
 };
 use trine_protocol::deletions::{Copies, ListedDeletion};
 use trine_store::index::Matcher;
@@ -21,6 +21,7 @@ use crate::admin::access::AccessAdmin;
 use crate::admin::backups::BackupsAdmin;
 use crate::admin::cluster::ClusterAdmin;
 use crate::admin::demotion::DemotionAdmin;
+use crate::admin::expiry::{ExpiryAdmin, ExpiryOrder};
 use crate::admin::healing::HealingAdmin;
 use crate::admin::node_state::{NodeStateAdmin, NotAllowed};
 use crate::admin::operations::{OperationChange, OperationsAdmin};
@@ -34,6 +35,13 @@ use crate::admin::upgrade::UpgradeAdmin;
 use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, FoundTraces, NotChanged, WriteError};
 
 impl Admin for Cluster {}
+
+#[async_trait]
+impl ExpiryAdmin for Cluster {
+    async fn expiry(&self, _order: ExpiryOrder) -> AdminExpiry {
+        AdminExpiry::default()
+    }
+}
 
 #[async_trait]
 impl AccessAdmin for Cluster {

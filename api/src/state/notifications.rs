@@ -129,6 +129,7 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
             "Prometheus' configuration or its rule files on {nodes} differ from those of this node. Give all nodes the same files, because each has a part of the groups and targets."
         ));
     }
+    texts.extend(troubles.expiry.iter().cloned());
     texts.extend(idle_jobs(troubles));
     texts.extend(troubles.scraping.iter().map(|trouble| format!("Scraping: {trouble}.")));
     if let Some(shard) = troubles.restless {

@@ -11,7 +11,7 @@ use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::put_uvarint;
 use trine_store::entry::{
-    SealReason, WriteEntryBuilder, encode_objects, encode_register, encode_seal, encode_seal_rows,
+    SealReason, WriteEntryBuilder, encode_objects, encode_register, encode_rewind, encode_seal, encode_seal_rows,
 };
 use trine_store::level::Level;
 use trine_store::model::{AttrsBuilder, LabelsBuilder, Scope, Signal, Value, intrinsic};
@@ -180,6 +180,7 @@ fn entries() -> Vec<Vec<u8>> {
     entries.push(encode_register(&register_change(0, b"v"), 4));
     entries.extend(crate::apply::Log::counting().add_up(&rows_part(Signal::Traces)));
     entries.extend([encode_seal(SealReason::HeadAge), encode_seal_rows(Signal::Logs)]);
+    entries.push(encode_rewind(Signal::Logs, 9, &Default::default()));
     entries.extend([ObjectChange::Stored(object()), ObjectChange::Round(1)].iter().map(encode_objects));
     entries
 }

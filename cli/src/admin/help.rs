@@ -3,7 +3,7 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 7] = [
     ("State", &["status", "queries", "memory", "tenants", "cardinality", "ledger"]),
-    ("Settings", &["settings", "limits", "demotions", "spread"]),
+    ("Settings", &["settings", "expiry", "limits", "demotions", "spread"]),
     ("Access", &["token", "access", "audit"]),
     ("Nodes", &["maintenance", "activate", "may-stop", "configure-node", "drain", "remove-node", "upgrade"]),
     ("Shards", &["rebalance", "split", "operations"]),

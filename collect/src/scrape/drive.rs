@@ -141,6 +141,10 @@ impl<G: ScrapeEnv> Drive<G> {
             let due_ms = times.due(self.last_ms.filter(|last_ms| *last_ms < now_ms + AHEAD_MS), now_ms);
             let due_ms = if due_ms < now_ms { scraper.unscheduled.take(now_ms, times.next(now_ms)) } else { due_ms };
             env.reach(due_ms - CHECK_BEFORE_MS).await;
+            // The clock was set back, so the scrape needs a new time.
+            if env.now_ms() < now_ms - AHEAD_MS / 2 {
+                continue;
+            }
             let leads = || scraper.writer.leads(env, owned.lead());
             // The second check is for a node that has slept meanwhile.
             if !leads().await || !env.reach(due_ms).then(|()| leads()).await || !self.scrape().await {

@@ -25,7 +25,7 @@ pub trait ScrapeEnv: Send + Sync + 'static {
     /// Unix ms.
     fn now_ms(&self) -> i64;
 
-    /// Returns once the clock shows `time_ms`.
+    /// Returns once the clock shows `time_ms`. It may return earlier if the clock is set back by five minutes or more.
     fn reach(&self, time_ms: i64) -> impl Future<Output = ()> + Send;
 
     fn shard_of(&self, slot: Slot) -> u32;

@@ -66,7 +66,8 @@ pub(crate) async fn follow(
     let (asked, node) = (api.clone(), cluster.clone());
     cluster.tell_access(Arc::new(move || {
         let founding = node.founding_risk().into_iter().chain(node.second_cluster()).collect();
-        let weak_points = [weak_points.clone(), ends.warnings(), founding].concat();
+        let expiry = super::admin::expiry::warnings(&node.expiry());
+        let weak_points = [weak_points.clone(), ends.warnings(), founding, expiry].concat();
         serde_json::to_vec(&told(&asked, weak_points)).unwrap_or_default()
     }));
     let is_strict = api.access().starts_closed;

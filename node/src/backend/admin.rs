@@ -5,6 +5,7 @@ mod blocks;
 mod cluster;
 mod deletions;
 mod demotion;
+pub(super) mod expiry;
 mod healing;
 mod ledger;
 mod limits;

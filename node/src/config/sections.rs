@@ -295,6 +295,7 @@ pub(crate) struct RetentionConfig {
     /// Size limit of all blocks on a node, in bytes or as `"500GiB"`. Beyond it the oldest data is deleted, whatever
     /// the retention of its tenants. All shards lose the same time range, as far back as the fullest node needs. The
     /// newest hour always stays. Data in memory and the write-ahead log do not count. 0: no limit.
+    /// A new or lower limit waits for the setting `retention.delay`. With a tier, it evicts blocks and deletes nothing.
     #[serde(deserialize_with = "size::deserialize")]
     pub(crate) bytes: u64,
     /// Size limit of the blocks of metrics, like `bytes`.

@@ -185,6 +185,16 @@ const METRICS: &[Metric<Snapshot>] = &[
             limited.map(|(signal, ms)| (vec![signal.as_str().to_owned()], ms as f64 / 1000.0)).collect()
         },
     ),
+    Metric::gauge(
+        "trine_store_size_limit_waiting",
+        "1 if the blocks of this node exceed a configured size limit that is not in force, otherwise 0.",
+        |s| flag(s.cluster.expiry().is_holding),
+    ),
+    Metric::gauge(
+        "trine_node_clock_jump_seconds",
+        "Unconfirmed jump of this node's clock, negative for one back. Expiry waits meanwhile. Alert if it is not 0.",
+        |s| (s.cluster.expiry().jump_ms / 1000) as f64,
+    ),
     // Start of the replicas.
     Metric::gauge(
         "trine_store_replay_bytes",

@@ -6,7 +6,7 @@ use crate::codec;
 use crate::entry::{Entry, EntryPart, NewDef, SealReason, Stamp};
 use crate::generator::Generator;
 use crate::level::Level;
-use crate::limits::{DeleteSeries, DeleteStep, Limits, LineTombstone, LinesStep, Tombstone};
+use crate::limits::{Cutoffs, DeleteSeries, DeleteStep, Limits, LineTombstone, LinesStep, Tombstone};
 use crate::model::{Signal, Slot, Spreads};
 use crate::objects::{ObjectChange, Objects};
 use crate::part::RowsBody;
@@ -203,6 +203,7 @@ impl ShardState {
                 self.limit_views();
                 Ok(Applied::Limited)
             }
+            Entry::Rewind { signal, now_ms, cutoffs } => Ok(self.rewind(signal, now_ms, &cutoffs)),
             Entry::Delete(delete) => Ok(self.delete(position.index, delete)),
             Entry::Raise { level } => {
                 self.level = self.level.max(level);
@@ -238,6 +239,17 @@ impl ShardState {
                 Ok(Applied::Limited)
             }
         }
+    }
+
+    fn rewind(&mut self, signal: Signal, now_ms: u64, to: &Cutoffs) -> Applied {
+        if self.level >= Level::FOURTH {
+            let unit = if signal == Signal::Metrics { 1 } else { 1_000_000 };
+            let now = i64::try_from(now_ms).unwrap_or(i64::MAX).saturating_mul(unit);
+            Arc::make_mut(&mut self.limits.cutoffs[signal as usize - 1]).rewind(now, to);
+            self.limits.lines.ages.now_ms = self.limits.lines.ages.now_ms.min(now_ms);
+            self.limit_views();
+        }
+        Applied::Limited
     }
 
     fn change_objects(&mut self, change: ObjectChange) -> Applied {

@@ -116,7 +116,8 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         retention::line_deletes::finish(context.clone()),
     );
     let deleting = tokio::spawn(async move { deletions.await.0 });
-    let making_room = tokio::spawn(retention::keep(context.clone(), services.room.clone()));
+    let making_room =
+        tokio::spawn(retention::keep(context.clone(), services.room.clone(), services.size_limits.clone()));
     let keeping_settings = tokio::spawn(settings::keep(context.clone(), services.expiry.clone()));
     let ruling = tokio::spawn(services.ruler.clone().run());
     let limiting = tokio::spawn(services.limits.clone().run());

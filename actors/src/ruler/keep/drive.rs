@@ -90,7 +90,12 @@ impl Drive {
         for handle in self.copier.led() {
             let saved = position::read(&handle).await?;
             for rule in rules {
-                positions.insert((rule.id, handle.shard), saved.get(&rule.id).copied().unwrap_or_default());
+                let mut saved = saved.get(&rule.id).copied().unwrap_or_default();
+                if self.copier.is_future(saved.position.until_ms) {
+                    // The time of the jump is unknown, so the rule passes over all traces again.
+                    saved.position = Default::default();
+                }
+                positions.insert((rule.id, handle.shard), saved);
             }
         }
         Some(positions)

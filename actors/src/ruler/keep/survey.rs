@@ -104,7 +104,7 @@ impl Copier {
         let mut state = self.state();
         for (place, report) in answers.into_iter().flatten().flatten() {
             let known = state.reports.entry(place).or_default();
-            if report.position.until_ms >= known.position.until_ms {
+            if report.position.until_ms >= known.position.until_ms || self.is_future(known.position.until_ms) {
                 *known = report;
             }
         }

@@ -112,7 +112,9 @@ impl Drive {
             let step_ms = (queue.batch_send_deadline.0 as i64).max(delay_ms / 2).min(STRETCH_MS_MAX / 2);
             let floor = |time_ms: i64| time_ms - time_ms.rem_euclid(step_ms);
             let now_ms = self.forwarder.now_ms();
-            if let Some(now_ms) = now_ms.filter(|now_ms| sent_ms > now_ms + AHEAD_MS_MAX) {
+            if let Some(now_ms) = now_ms.filter(|now_ms| sent_ms > now_ms + AHEAD_MS_MAX)
+                && self.forwarder.context.clocks.jump_ms() == 0
+            {
                 warn!(shard = self.shard, "remote_write goes back to the present, because a clock was ahead");
                 self.forwarder.scraper.env().router.late.forget();
                 return Position::closed(now_ms - delay_ms);

@@ -53,7 +53,10 @@ impl Forwarder {
 
     /// The time of the cluster. One clock that is ahead would make all samples late.
     pub(super) fn now_ms(&self) -> Option<i64> {
-        self.context.clocks.median_ms(self.context.meta().nodes_in_use()).map(|now_ms| now_ms as i64)
+        let (clocks, nodes_count) = (&self.context.clocks, self.context.meta().nodes_in_use());
+        // Forwarding deletes nothing, so it goes on after a long stop without a confirmation.
+        let now_ms = if clocks.is_disproved() { clocks.median_ms(nodes_count) } else { clocks.wall_ms(nodes_count) };
+        now_ms.map(|now_ms| now_ms as i64)
     }
 
     async fn ask_all(&self) -> Option<Horizon> {

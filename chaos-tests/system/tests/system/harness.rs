@@ -2,6 +2,7 @@
 mod agent;
 pub(crate) mod cold;
 mod compare;
+pub(crate) mod faketime;
 mod otlp;
 mod otlp_json;
 mod python;

@@ -3,5 +3,6 @@ mod access;
 mod backups;
 mod client;
 mod deadlines;
+mod expiry;
 mod recovery;
 mod stops;

@@ -114,6 +114,8 @@ fn beyond_its_bytes_a_cluster_keeps_the_newest_blocks_in_every_shard() {
             }
             assert!(nodes.nodes[0].flush().await.errors.is_empty());
         }
+        let confirm = trine_actors::rpc::proto::ExpiryRequest { confirms_sizes: Some(true), ..Default::default() };
+        assert!(nodes.nodes[0].expiry_of_all(&confirm).await.iter().all(|(_, answer)| answer.is_ok()));
         for node in 0..3 {
             until("the oldest blocks are out of every shard", || async {
                 let shards = manifests(&nodes, node);

@@ -13,6 +13,7 @@ use super::store::Store;
 use super::tier::begin;
 use crate::backup::{document, trine};
 use crate::harness::cold::{enable, evict_all};
+use crate::harness::faketime::with_faketime;
 use crate::peers::deleted_traces::until_deletions;
 
 const RULES: &str = "/trine/v1/keep/rules";
@@ -109,20 +110,12 @@ async fn cold_blocks_shrink_to_the_kept_traces() {
     blocks_shrink(nodes(1, &store.config), true).await;
 }
 
-/// Nodes whose clocks are five days behind.
-fn in_the_past(nodes: ClusterBuilder) -> ClusterBuilder {
-    let folders = std::fs::read_dir("/usr/lib").unwrap().flatten();
-    let library = folders.map(|folder| folder.path().join("faketime/libfaketime.so.1")).find(|path| path.is_file());
-    let nodes = nodes.env("LD_PRELOAD", library.expect("libfaketime is installed")).env("FAKETIME", "-5d");
-    nodes.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("NO_FAKE_STAT", "1")
-}
-
 /// The second half of the traces is too new for the rules at the stop, and far beyond the retention at the start.
 async fn catches_up(has_bucket: bool) {
     // A store would refuse the signatures of such clocks.
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("object_store.url=file://{}", bucket.path().display());
-    let nodes = in_the_past(Cluster::builder(3));
+    let nodes = with_faketime(Cluster::builder(3)).env("FAKETIME", "-5d");
     let (mut cluster, shop) = started(if has_bucket { nodes.settings(&[&url]) } else { nodes }).await;
     let then_ns = now_ns() - 5 * 24 * HOUR_NS;
     shop.fill(0..500, then_ns - 85 * MINUTE_NS).await;
@@ -141,6 +134,7 @@ async fn catches_up(has_bucket: bool) {
         cluster.command(n).environment.retain(|(name, _)| name != "LD_PRELOAD");
     }
     cluster.crash().await;
+    trine(&cluster, "admin expiry confirm-time", 0, &[]).await;
     // Each node leads a shard, or comes to lead one meanwhile.
     for n in [1, 0] {
         cluster.crash_one(n, async {}).await;

@@ -68,6 +68,9 @@ fn alerts_fire_for_trouble_but_not_for_a_drained_node() {
         (r#"trine_node_info{instance="drained", node_name="n4"}"#, "1x120"),
         (r#"trine_cluster_drained_node{instance="other", node_name="n4"}"#, "_x121 1x20"),
         (r#"trine_store_expiries_failed_total{instance="other"}"#, "0+1x140"),
+        (r#"trine_node_clock_jump_seconds{instance="other"}"#, "-3600x140"),
+        (r#"trine_node_clock_jump_seconds{instance="healed"}"#, "3600x100 0x39"),
+        ("trine_store_size_limit_waiting", "1x140"),
         (r#"trine_store_new_blocks_total{instance="other", origin="refused"}"#, "0x100 1x39"),
         (r#"trine_store_new_blocks_total{instance="healed", origin="refused"}"#, "0x10 1x129"),
         (r#"trine_store_new_blocks_total{instance="healed", origin="late"}"#, "0+1x140"),
@@ -83,6 +86,8 @@ fn alerts_fire_for_trouble_but_not_for_a_drained_node() {
     let firing = [
         r#"{alertname="TrineNodeGone", instance="dead"}"#,
         r#"{alertname="TrineExpiryFails", instance="other"}"#,
+        r#"{alertname="TrineClockJumped", instance="other"}"#,
+        r#"{alertname="TrineSizeLimitWaits"}"#,
         r#"{alertname="TrineBlockRefused", instance="other"}"#,
         r#"{alertname="TrineShardAtRisk", shard="2"}"#,
         r#"{alertname="TrineBackupDamaged"}"#,
