@@ -115,7 +115,7 @@ async fn try_once(
 
 /// Renames the backups that a wrong clock has dated ahead, because all later ones would get such dates, too.
 async fn mend_dates(context: &NodeContext, directory: Directory) {
-    let agreed_ms = context.clocks.median_ms(context.meta().nodes_in_use());
+    let agreed_ms = context.clocks.settled_ms(context.meta().nodes_in_use());
     if agreed_ms.is_none_or(|agreed_ms| agreed_ms.abs_diff(unix_ms()) > SLACK_MS) {
         return;
     }

@@ -45,7 +45,7 @@ impl NodeContext {
 
     /// The time for stamps and backups, in Unix ms: this node's, unless most nodes have another.
     pub(crate) fn stamp_ms(&self) -> u64 {
-        let own_ms = unix_ms();
+        let own_ms = self.clocks.trusted_ms();
         let agreed_ms = self.clocks.median_ms(self.meta().nodes_in_use());
         agreed_ms.filter(|agreed_ms| agreed_ms.abs_diff(own_ms) > AGREED_SLACK_MS).unwrap_or(own_ms)
     }
