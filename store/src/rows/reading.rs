@@ -62,6 +62,10 @@ pub(crate) enum Form<'a> {
     TracePages,
     /// An index of log lines that are not sealed.
     Fresh(Index),
+    /// Keys of the traces without a root in a piece.
+    Rootless,
+    /// Whether a source shares a trace with the distant section that has this id.
+    Linked(u64),
 }
 
 impl Form<'_> {
@@ -93,6 +97,8 @@ impl Form<'_> {
             Self::LabelPage(page) => (23, u64::from(page)),
             Self::TracePages => (24, 0),
             Self::Fresh(index) => (25, index as u64),
+            Self::Rootless => (26, 0),
+            Self::Linked(section) => (27, section),
         };
         detail << 5 | tag
     }

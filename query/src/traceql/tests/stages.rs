@@ -302,3 +302,60 @@ fn a_trace_that_distant_spans_rule_out_takes_no_place_in_the_answer() {
         assert_eq!(answer.traces.iter().map(|trace| trace.start_ns).collect::<Vec<_>>(), [3 * DAY_NS + 10], "{text}");
     }
 }
+
+/// Counts the traces that a search of two minutes finds.
+fn found_around(view: &RowsView, text: &str, time_ns: i64) -> usize {
+    let query = SearchQuery::TraceQl(text.to_owned());
+    let request = SearchRequest {
+        query,
+        start_ns: time_ns - MINUTE_NS,
+        end_ns: time_ns + MINUTE_NS,
+        limit: 10,
+        spans_per_set: 3,
+    };
+    block_on(search(&scatter(view.clone()), &context(), &request)).unwrap().traces.len()
+}
+
+#[test]
+fn a_trace_is_found_by_spans_that_lie_hours_from_the_range() {
+    const LATE_NS: i64 = DAY_NS + 14 * 60 * MINUTE_NS;
+    let early = [SpanBuilder::new(1, 1, 0, "early").at(DAY_NS, 5).build()];
+    let late = [SpanBuilder::new(1, 2, 1, "late").at(LATE_NS, 5).build()];
+    for level in [Level::FIRST, Level::SECOND, Level::THIRD] {
+        let open = |spans| head(spans, &HeadConfig::default(), level).view();
+        let sealed = |spans| block(|file| seal(&open(spans), file));
+        for (blocks, heads) in [
+            (vec![sealed(&early), sealed(&late)], vec![]),
+            (vec![sealed(&late), sealed(&early)], vec![]),
+            (vec![sealed(&early)], vec![open(&late)]),
+        ] {
+            let cache = Some(Arc::new(BlockCache::new(1 << 20)));
+            let view = RowsView { blocks, heads, cache, ..RowsView::new(Signal::Traces) };
+            for text in [
+                "{name=`early`} > {name=`late`}",
+                "{rootName=`early`}",
+                "{traceDuration>13h}",
+                "{name=`early`}",
+                "{name=`late`}",
+                "{} | count() = 2",
+            ] {
+                assert_eq!([LATE_NS, DAY_NS].map(|ns| found_around(&view, text, ns)), [1, 1], "{text} at {level:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn traces_whose_roots_are_near_cause_no_read_of_an_old_block() {
+    let open = |span: SpanBuilder| head(&[span.build()], &HeadConfig::default(), Level::THIRD).view();
+    let cache = Arc::new(BlockCache::new(1 << 20));
+    let old = block(|file| seal(&open(SpanBuilder::new(1, 1, 0, "early").at(0, 5)), file));
+    let old = Arc::new(Arc::into_inner(old).unwrap().cached_in(cache.clone()));
+    let root = block(|file| seal(&open(SpanBuilder::new(2, 1, 0, "root").at(DAY_NS - 9 * MINUTE_NS, 5)), file));
+    for (trace, is_read) in [(2, false), (1, true)] {
+        let heads = vec![open(SpanBuilder::new(trace, 2, 1, "late").at(DAY_NS, 5))];
+        let view = RowsView { blocks: vec![old.clone(), root.clone()], heads, ..RowsView::new(Signal::Traces) };
+        assert_eq!(found_around(&view, "{rootName=`early`}", DAY_NS), usize::from(is_read));
+        assert_eq!(cache.index_read_bytes() > 0, is_read);
+    }
+}

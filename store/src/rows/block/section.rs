@@ -380,7 +380,7 @@ impl Section {
     }
 
     /// Names the section in the cache.
-    fn id(&self) -> u64 {
+    pub(crate) fn id(&self) -> u64 {
         self.first_id() + SECTION_IDS - 1
     }
 }

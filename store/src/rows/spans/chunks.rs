@@ -1,4 +1,6 @@
 //! The chunks of spans that a query reads in one shard, and the traces that cross their borders.
+mod reach;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,7 +15,7 @@ use super::index::trace_key;
 use super::join::Joining;
 use super::sieve;
 use super::source::{PIECES_AHEAD, SpanSource};
-use super::splits::{Address, NEAR_ROWS, Splits};
+use super::splits::{Address, Splits};
 use crate::memory::Charge;
 use crate::model::{Scope, intrinsic, slot_of_trace};
 use crate::read_at::ReadAhead;
@@ -27,8 +29,6 @@ use crate::rows::reading::{Form, Reading, fingerprint};
 use crate::rows::row::RowBatch;
 use crate::rows::scan::{AttrTest, RowScan};
 
-/// Blocks that lie further from the range of a scan are not compared with its chunks.
-const REACH_NS: i64 = 12 * 3600 * 1_000_000_000;
 /// Bytes of a trace in the set of those that were joined.
 const JOINED_BYTES: u64 = 64;
 /// Spans of other chunks that a [`Joiner`] keeps open from one trace to the next.
@@ -38,7 +38,7 @@ const OPEN_ROWS_MAX: u32 = 1 << 16;
 #[derive(Debug)]
 pub struct SpanChunks {
     scan: RowScan,
-    /// The sources of the tenant within reach of the range, in log order.
+    /// The sources of the tenant within reach of the range or linked to it by a trace, in log order.
     sources: Vec<SpanSource>,
     /// The nearest of the other blocks.
     distant: Vec<Section>,
@@ -57,30 +57,12 @@ pub struct SpanChunks {
 }
 
 impl SpanChunks {
-    /// `sections` and `heads` come in log order.
-    pub(in crate::rows) fn new(
+    fn of_sources(
         scan: RowScan,
-        (sections, heads): (Vec<Section>, impl Iterator<Item = SpanSource>),
+        sources: Vec<SpanSource>,
+        distant: Vec<Section>,
         reading: Arc<Reading>,
     ) -> Result<Self> {
-        let (mut sources, mut distant) = (Vec::new(), Vec::new());
-        for section in sections {
-            let later_ns = section.entry().min_ns.saturating_sub(scan.max_ns);
-            let gap_ns = if later_ns > 0 { later_ns } else { scan.min_ns.saturating_sub(section.end_ns()?) };
-            if gap_ns <= REACH_NS {
-                sources.push(SpanSource::stored(section)?);
-            } else {
-                distant.push((gap_ns, section));
-            }
-        }
-        sources.extend(heads);
-        distant.sort_by_key(|(gap_ns, _)| *gap_ns);
-        let mut rows = 0u64;
-        let distant = distant.into_iter().map(|(_, section)| section).take_while(|section| {
-            rows = rows.saturating_add(section.entry().rows);
-            rows <= NEAR_ROWS
-        });
-        let distant = distant.collect();
         let mut chunks = Vec::new();
         for (source, at) in sources.iter().zip(0..) {
             let inside = source.outlines.iter().zip(0..).filter(|(outline, _)| scan.overlaps(outline.extent()));

@@ -46,13 +46,29 @@ impl IndexEntry {
 }
 
 /// Numbers of the granules of a section that may have spans of some traces. `None` if it has no stored index.
-pub(super) fn pieces_with(section: &Section, ids: &BTreeSet<TraceId>) -> Result<Option<BTreeSet<u32>>> {
+pub(crate) fn pieces_with(section: &Section, ids: &BTreeSet<TraceId>) -> Result<Option<BTreeSet<u32>>> {
     let Some(pages) = section.trace_pages()? else { return Ok(None) };
     let mut found = BTreeSet::new();
     for key in ids.iter().map(trace_key) {
         found.extend(with_key(&stored_page(section, &pages, page_of(&pages, key))?, key).iter().map(|e| e.piece()));
     }
     Ok(Some(found))
+}
+
+/// Whether a section has a trace with one of some rising keys. Reads only pages of its index, if it has one.
+pub(super) fn has_any(section: &Section, keys: &[u64], reading: &Arc<Reading>) -> Result<bool> {
+    let Some(pages) = section.trace_pages()? else {
+        let source = SpanSource::stored(section.clone())?;
+        let mut index = TraceIndex::new(&source, reading)?;
+        return keys.iter().try_fold(false, |has, key| Ok(has || !index.find(*key)?.is_empty()));
+    };
+    for keys in keys.chunk_by(|a, b| page_of(&pages, *a) == page_of(&pages, *b)) {
+        let page = stored_page(section, &pages, page_of(&pages, keys[0]))?;
+        if keys.iter().any(|key| !with_key(&page, *key).is_empty()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn page_of(pages: &TracePages, key: u64) -> usize {

@@ -7,7 +7,7 @@ use crate::rows::error::Result;
 use crate::rows::reading::{Form, Reading, fingerprint};
 
 /// Sources are compared if at most this time lies between their spans,
-const NEAR_NS: i64 = 3600 * 1_000_000_000;
+pub(crate) const NEAR_NS: i64 = 3600 * 1_000_000_000;
 /// or if they and the sources between them have at most this many spans. Without such bounds, a query would cost more
 /// the more old data there is.
 pub(super) const NEAR_ROWS: u64 = 4 << 20;
