@@ -19,11 +19,10 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use trine_query::fragment::filter::Filter;
+use trine_query::Result;
 use trine_query::fragment::{Fragment, Language};
 use trine_query::promql::SegmentCache;
 use trine_query::scatter::{Item, QueryContext, Scatter};
-use trine_query::{Error, Result};
 use trine_store::model::{Slot, slot_of_trace};
 
 use crate::context::NodeContext;
@@ -90,12 +89,8 @@ impl Scatter for ClusterScatter {
     }
 
     /// The setting needs feature level 3, so no node ignores the sets.
-    fn check_filters(&self, first: &Filter) -> Result<()> {
-        if self.context.meta().setting(Setting::QueryAcrossSignals) == 1 {
-            return Ok(());
-        }
-        let remedy = "`trine admin settings set query.across_signals=true` turns it on";
-        Err(Error::Parse { message: format!("the filter {} is turned off; {remedy}", first.language.label()) })
+    fn has_filters(&self) -> bool {
+        self.context.meta().setting(Setting::QueryAcrossSignals) == 1
     }
 }
 

@@ -11,7 +11,7 @@ use axum::Router;
 use http::StatusCode;
 use serde::Serialize;
 use trine_query::go::yaml;
-use trine_query::rules::group::{Group, Language, ReadGroupError, read_group};
+use trine_query::rules::group::{Group, Language, ReadGroupError, read_group, read_stored_group};
 
 use self::files::{groups_of_files, is_file};
 use crate::error::{ApiError, Family};
@@ -105,7 +105,8 @@ async fn store(call: Call, language: Language) -> Outcome {
     let namespace = call.path("namespace");
     check_namespace(namespace)?;
     let body = call.body.clone();
-    let group = decode_off_thread(body.len(), move || decode(&body, language)).await?;
+    let has_filters = call.api.has_filters();
+    let group = decode_off_thread(body.len(), move || decode(&body, language, has_filters)).await?;
     call.api.rules().store(&call.tenant, language, namespace, group).await?;
     Ok(accepted())
 }
@@ -126,13 +127,14 @@ fn accepted() -> axum::response::Response {
     reply::with_type(StatusCode::ACCEPTED, "application/json", body)
 }
 
-fn decode(body: &[u8], language: Language) -> Result<Group, ApiError> {
+fn decode(body: &[u8], language: Language, has_filters: bool) -> Result<Group, ApiError> {
     let bad = |reason: &dyn std::fmt::Display| ApiError::BadRequest(format!("unable to decode rule group: {reason}"));
     let text = std::str::from_utf8(body).map_err(|error| bad(&error))?;
     if let (_, Some(line)) = yaml::first_document(text) {
         return Err(bad(&format!("line {line}: another document begins here, and a request has one group")));
     }
-    let group = read_group(text, language).map_err(|error| match error {
+    let read = if has_filters { read_group } else { read_stored_group };
+    let group = read(text, language).map_err(|error| match error {
         ReadGroupError::Yaml(error) => bad(&error),
         ReadGroupError::Rules(errors) => {
             let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();

@@ -127,7 +127,7 @@ fn read_each(path: &Path, language: RulesLanguage, options: ReadOptions) -> Resu
 
 /// The groups of each rule file that a file holds, or its errors. Fields of other rulers are ignored.
 pub(crate) fn groups_in(path: &Path) -> Vec<Result<(Language, Vec<Group>), Error>> {
-    match read_each(path, RulesLanguage::Auto, ReadOptions { ignore_unknown_fields: true }) {
+    match read_each(path, RulesLanguage::Auto, ReadOptions { ignore_unknown_fields: true, ignore_filters: false }) {
         Ok(parts) => parts.into_iter().map(|(_, read)| read.map_err(|errors| located(path, &errors))).collect(),
         Err(error) => vec![Err(error)],
     }

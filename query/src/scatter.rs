@@ -72,7 +72,12 @@ pub trait Scatter: Send + Sync + 'static {
         None
     }
 
-    /// Fails if the cluster or the request allows no filters across signals.
+    /// Whether filters across signals are turned on. Otherwise their reserved names are plain labels.
+    fn has_filters(&self) -> bool {
+        true
+    }
+
+    /// Fails if the request allows no filters across signals.
     fn check_filters(&self, _first: &Filter) -> Result<()> {
         Ok(())
     }
@@ -85,13 +90,15 @@ pub trait Scatter: Send + Sync + 'static {
 
 pub type Resolving<'a> = BoxFuture<'a, Result<Arc<dyn Scatter>>>;
 
-/// The scatter for a query that has these filters, and reads a closed range in Unix ns.
+/// The scatter for a query that has these filters, and reads a closed range in Unix ns. A wrong filter is an error
+/// only while filters are turned on.
 pub(crate) async fn filtered(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
-    filters: Vec<Filter>,
+    filters: Result<Vec<Filter>>,
     range_ns: (i64, i64),
 ) -> Result<Arc<dyn Scatter>> {
+    let filters = if scatter.has_filters() { filters? } else { Vec::new() };
     let Some(first) = filters.first() else { return Ok(scatter.clone()) };
     scatter.check_filters(first)?;
     scatter.clone().resolve(ctx, filters, range_ns).await

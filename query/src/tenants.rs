@@ -113,6 +113,10 @@ impl Scatter for Tenants {
         self.ask(ctx, &fragment, |ctx, fragment| self.behind.scatter_trace(ctx, id, fragment))
     }
 
+    fn has_filters(&self) -> bool {
+        self.behind.has_filters()
+    }
+
     fn check_filters(&self, first: &Filter) -> Result<()> {
         Err(not_allowed(first.language, "a query of several tenants"))
     }

@@ -34,7 +34,8 @@ fn time_ns(call: &Call, name: &str) -> Result<Option<i64>, ApiError> {
 /// Answers once no query sees the lines any more.
 pub(super) async fn request(call: Call) -> Outcome {
     let query = call.params.get("query").filter(|query| !query.is_empty()).ok_or_else(|| bad("query not set"))?;
-    let has_filter = check_deletion(query).map_err(|error| bad(&format!("invalid query expression: {error}")))?;
+    let has_filter = check_deletion(query, call.api.has_filters())
+        .map_err(|error| bad(&format!("invalid query expression: {error}")))?;
     let start_ns = time_ns(&call, "start")?.ok_or_else(|| bad("start time not set"))?;
     let now_ns = call.api.now_ns();
     let end_ns = time_ns(&call, "end")?.unwrap_or(now_ns);
@@ -70,7 +71,7 @@ pub(crate) fn without_audit_trail(query: &str) -> Result<String, ApiError> {
     log.matchers.push(others.map_err(|error| ApiError::Internal(error.to_string()))?);
     let narrowed = log.to_string();
     // A request that shards cannot read would fail every query of its tenant.
-    check_deletion(&narrowed).map_err(|error| bad(&format!("invalid query expression: {error}")))?;
+    check_deletion(&narrowed, false).map_err(|error| bad(&format!("invalid query expression: {error}")))?;
     Ok(narrowed)
 }
 

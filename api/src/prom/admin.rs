@@ -20,7 +20,9 @@ pub(super) async fn delete_series(call: Call) -> Outcome {
     let end_ms = time_param(p, "end", Some(TIME_MS_MAX))?;
     let parse = |text| trine_query::promql::parse_selector(text).map_err(|e| bad_parameter("match[]", e));
     let sets = p.all("match[]").map(parse).collect::<Result<Vec<_>, _>>()?;
-    trine_query::fragment::filter::refuse_in(&sets.concat(), "a deletion")?;
+    if call.api.has_filters() {
+        trine_query::fragment::filter::refuse_in(&sets.concat(), "a deletion")?;
+    }
     if !call.api.config().admin_api {
         return Err(DISABLED);
     }

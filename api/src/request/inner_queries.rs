@@ -15,6 +15,13 @@ use super::query_limits::{self, Asker};
 use crate::error::ApiError;
 use crate::state::Api;
 
+impl Api {
+    /// Whether filters across signals are turned on. Otherwise their reserved names are plain labels.
+    pub(crate) fn has_filters(&self) -> bool {
+        self.read().scatter().has_filters()
+    }
+}
+
 /// The shards as a request of one tenant sees them.
 pub(super) struct InnerQueries {
     behind: Arc<dyn Scatter>,
@@ -49,6 +56,10 @@ impl Scatter for InnerQueries {
             api: self.api.clone(),
             headers: self.headers.clone(),
         }))
+    }
+
+    fn has_filters(&self) -> bool {
+        self.behind.has_filters()
     }
 
     fn check_filters(&self, first: &Filter) -> Result<()> {

@@ -157,7 +157,9 @@ pub(crate) fn check_query<'a>(call: impl Into<Asker<'a>>, text: &str, expr: &Exp
     }
     required.sort_unstable();
     required.dedup();
-    expr.logs().into_iter().try_for_each(|(log, _)| check_matchers(log, &required, matchers_min))?;
+    expr.logs()
+        .into_iter()
+        .try_for_each(|(log, _)| check_matchers(log, &required, matchers_min, call.api.has_filters()))?;
     let Expr::Metric(metric) = expr else { return Ok(()) };
     let limit_ms = bounds(call)?.logs_interval_ms;
     let range_ms = metric.ranges().iter().map(|range| range.range_ns.unsigned_abs()).max().unwrap_or(0) / 1_000_000;
@@ -183,7 +185,8 @@ pub(crate) async fn check_bytes(
     let mut bytes = 0u64;
     for (log, back_ns) in expr.logs() {
         // The bytes count without filters across signals, whose queries must run only once.
-        let matchers = log.matchers.iter().filter(|matcher| !is_filter(matcher)).cloned().collect();
+        let matchers =
+            log.matchers.iter().filter(|matcher| !(is_filter(matcher) && call.api.has_filters())).cloned().collect();
         let selector = LogExpr { matchers, stages: Vec::new() }.to_string();
         let from_ns = start_ns.saturating_sub(back_ns);
         let stats =
@@ -198,9 +201,13 @@ pub(crate) async fn check_bytes(
     )))
 }
 
-fn check_matchers(log: &LogExpr, required: &[String], matchers_min: u64) -> Result<(), ApiError> {
-    let present: Vec<&str> =
-        log.matchers.iter().filter(|matcher| !is_filter(matcher)).map(|matcher| matcher.name.as_str()).collect();
+fn check_matchers(log: &LogExpr, required: &[String], matchers_min: u64, has_filters: bool) -> Result<(), ApiError> {
+    let present: Vec<&str> = log
+        .matchers
+        .iter()
+        .filter(|matcher| !(has_filters && is_filter(matcher)))
+        .map(|matcher| matcher.name.as_str())
+        .collect();
     let missing: Vec<&str> = required.iter().map(String::as_str).filter(|name| !present.contains(name)).collect();
     let reason = if !missing.is_empty() {
         format!("is missing required matchers [{}]", missing.join(", "))

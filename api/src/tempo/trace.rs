@@ -87,6 +87,9 @@ pub(super) async fn v1(call: Call) -> Outcome {
 /// `/api/v2/traces/{id}`: the trace is there but empty when there is none.
 pub(super) async fn v2(call: Call) -> Outcome {
     let filter = params::trace_filter(&call.params)?;
+    if let Some(query) = call.params.get("q").filter(|_| call.api.has_filters()) {
+        trine_query::traceql::refuse_filters(query, "the lookup of one trace")?;
+    }
     let ctx = call.context(None);
     let mut answer = find(&call, &ctx).await?;
     let mut reasons = answer.completeness.warnings();

@@ -60,7 +60,7 @@ pub(super) async fn in_range(node: &Connection, query: &str, facts: &str, count:
 fn of_filter(query: &str) -> &'static str {
     match ["__promql__", "__logql__", "__traceql__"].iter().any(|name| query.contains(name)) {
         true => {
-            "; a filter needs its key on both sides, so run its query alone, and parse lines with | json or | logfmt"
+            "; a filter needs its key on both sides, so run its query alone, and parse lines with | json or | logfmt; with query.across_signals=false, its name is a plain label"
         }
         false => "",
     }

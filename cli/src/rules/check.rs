@@ -24,7 +24,7 @@ pub struct CheckRulesFlags {
 
 pub fn run(flags: &CheckRulesFlags) -> Result<(), Error> {
     let CheckRulesFlags { ref files, language, ignore_unknown_fields } = *flags;
-    let options = ReadOptions { ignore_unknown_fields };
+    let options = ReadOptions { ignore_unknown_fields, ignore_filters: false };
     let mut bad_files = 0;
     for path in files {
         let name = path.display();

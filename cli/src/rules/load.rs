@@ -30,6 +30,8 @@ pub(crate) struct LoadFlags {
     node: Connection,
 }
 
+const OPTIONS: ReadOptions = ReadOptions { ignore_unknown_fields: false, ignore_filters: true };
+
 /// Groups by language, namespace and name.
 type Groups = BTreeMap<(Language, String, String), Group>;
 
@@ -66,7 +68,7 @@ pub(super) async fn run(flags: &LoadFlags) -> Result<(), Error> {
 
 fn add(all: &mut Groups, file: &Path, namespace: Option<&str>, chosen: RulesLanguage) -> Result<(), Error> {
     let refused = |text: &str| Err(Error::Rules(format!("{}: {text}", file.display())));
-    for (part, read) in read_each(file, chosen, ReadOptions::default())? {
+    for (part, read) in read_each(file, chosen, OPTIONS)? {
         let (language, groups) = read.map_err(|errors| located(file, &errors))?;
         if chosen == RulesLanguage::Auto && language == Language::PromQl && may_read_logs(&part, &groups) {
             return refused("the rules are right in PromQL and in LogQL; choose one with --language");
@@ -85,7 +87,7 @@ fn add(all: &mut Groups, file: &Path, namespace: Option<&str>, chosen: RulesLang
 fn may_read_logs(part: &Part, groups: &[Group]) -> bool {
     groups.iter().flat_map(|group| &group.rules).any(|rule| rule.expr.contains('{'))
         && !stored::is_marked(&part.text, Language::PromQl)
-        && read_file(&part.text, Language::LogQl, ReadOptions::default()).is_ok()
+        && read_file(&part.text, Language::LogQl, OPTIONS).is_ok()
 }
 
 fn namespace_of(part: &Part, file: &Path) -> String {

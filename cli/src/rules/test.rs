@@ -27,11 +27,12 @@ pub(super) fn run(files: &[PathBuf], names: &[String], ignore_unknown_fields: bo
     let runtime = tokio::runtime::Runtime::new().map_err(io("start the runtime"))?;
     let mut failed = 0;
     for path in files {
-        let outcome = match runtime.block_on(test(path, &names, ReadOptions { ignore_unknown_fields })) {
-            Ok(outcome) => outcome,
-            Err(Error::ReaderGone) => return Err(Error::ReaderGone),
-            Err(error) => Outcome::Failed(vec![format!("  {error}")]),
-        };
+        let outcome =
+            match runtime.block_on(test(path, &names, ReadOptions { ignore_unknown_fields, ignore_filters: false })) {
+                Ok(outcome) => outcome,
+                Err(Error::ReaderGone) => return Err(Error::ReaderGone),
+                Err(error) => Outcome::Failed(vec![format!("  {error}")]),
+            };
         failed += usize::from(matches!(outcome, Outcome::Failed(_)));
         out::line(format_args!("{}: {outcome}", path.display()))?;
     }

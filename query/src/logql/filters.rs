@@ -19,7 +19,7 @@ pub async fn scatter_of_selector(
     selector: &str,
     (start_ns, end_ns): (i64, i64),
 ) -> Result<Arc<dyn Scatter>> {
-    filtered(scatter, ctx, Filter::of_selector(&parse_selector(selector)?)?, (start_ns, end_ns.saturating_sub(1))).await
+    filtered(scatter, ctx, Filter::of_selector(&parse_selector(selector)?), (start_ns, end_ns.saturating_sub(1))).await
 }
 
 impl Expr {

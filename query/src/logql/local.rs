@@ -23,7 +23,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use trine_store::shard::ShardView;
 
-pub use self::deletion::{check_deletion, line_test};
+pub use self::deletion::{Deletion, check_deletion, line_test};
 pub use self::keep::{check_kept_lines, kept_lines_fragment};
 use self::reply::Replies;
 use super::fragment::{Ask, Cost, Reply, decode_request};

@@ -105,7 +105,7 @@ async fn run(
     (request, started): (plan::Request, Instant),
     limit: usize,
 ) -> Result<Answer> {
-    let plan = plan::plan(expr, &request, &|matchers| scatter.splits_series(matchers))?;
+    let plan = plan::plan_with(expr, &request, &|matchers| scatter.splits_series(matchers), scatter.has_filters())?;
     let samples_max = request.samples_max;
     if plan.grid.count as u64 > samples_max {
         return Err(super::local::too_many_samples());

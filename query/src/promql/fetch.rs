@@ -128,8 +128,9 @@ pub(super) async fn stream(
     request: &Request,
     mut take: impl FnMut(Bytes) -> Result<()>,
 ) -> Result<Completeness> {
-    let (filters, range_ns) = super::filters::of_request(request)?;
-    let scatter = crate::scatter::filtered(scatter, ctx, filters, range_ns).await?;
+    let (filters, range_ns) =
+        if scatter.has_filters() { super::filters::of_request(request)? } else { Default::default() };
+    let scatter = crate::scatter::filtered(scatter, ctx, Ok(filters), range_ns).await?;
     let fragment = Fragment { language: Language::PromQl, payload: Bytes::from(request.encode_to_vec()) };
     let mut items = scatter.scatter(ctx, fragment);
     let mut completeness = Completeness::default();

@@ -190,13 +190,25 @@ pub(super) type IsSplit<'a> = &'a dyn Fn(&[Matcher]) -> bool;
 
 /// Plans a checked expression. Errors: [`Error::Unsupported`], [`Error::Parse`] for a duration out of range.
 pub(super) fn plan(expr: &Expr, request: &Request, is_split: IsSplit<'_>) -> Result<Plan> {
+    plan_with(expr, request, is_split, false)
+}
+
+/// Plans like [`plan`]. With `has_filters`, the reserved names of filters across signals are no labels.
+pub(super) fn plan_with(expr: &Expr, request: &Request, is_split: IsSplit<'_>, has_filters: bool) -> Result<Plan> {
     let grid = if request.step_ms == 0 {
         Grid { start_ms: request.start_ms, step_ms: 1, count: 1 }
     } else {
         Grid::new(request.start_ms, request.end_ms, request.step_ms)
     };
-    let mut planner =
-        Planner { request: *request, selects: Vec::new(), infos: Vec::new(), stats: 0, whole: 0, is_split };
+    let mut planner = Planner {
+        request: *request,
+        selects: Vec::new(),
+        infos: Vec::new(),
+        stats: 0,
+        whole: 0,
+        is_split,
+        has_filters,
+    };
     let root = planner.root(expr, &grid)?;
     Ok(Plan { root, grid, selects: planner.selects, infos: planner.infos })
 }
@@ -225,6 +237,7 @@ pub(crate) fn shortest_window_ms(query: &str, lookback_ms: i64) -> Result<Option
 }
 
 struct Planner<'a> {
+    has_filters: bool,
     request: Request,
     is_split: IsSplit<'a>,
     selects: Vec<SelectPlan>,

@@ -78,6 +78,8 @@ impl Rule {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
     pub ignore_unknown_fields: bool,
+    /// Leaves filters across signals to the cluster, in which their names may be plain labels.
+    pub ignore_filters: bool,
 }
 
 /// Reads the groups of a rule file. All errors are returned, in the order of the file; none if the file is right.
@@ -91,6 +93,7 @@ pub fn read_file(text: &str, language: Language, options: ReadOptions) -> Result
         }
     };
     let mut errors = Vec::new();
+    let check = if options.ignore_filters { check_expression } else { check_with_filters };
     let mut names = BTreeSet::new();
     let mut groups = Vec::with_capacity(file.groups.len());
     for raw in file.groups {
@@ -99,7 +102,7 @@ pub fn read_file(text: &str, language: Language, options: ReadOptions) -> Result
             let message = format!("groupname: {:?} is repeated in the same file", raw.value.name);
             errors.push(yaml::Error::new(place, message));
         }
-        groups.push(group_of(raw.value, place, language, check_with_filters, &mut errors));
+        groups.push(group_of(raw.value, place, language, check, &mut errors));
     }
     if errors.is_empty() { Ok(groups) } else { Err(errors) }
 }
@@ -581,7 +584,9 @@ groups:
         let text =
             "groups:\n- name: g\n  extra:\n  - a: 1\n  rules:\n  - more: |\n      x\n    record: a\n    expr: up\n";
         assert!(read_file(text, Language::PromQl, ReadOptions::default()).is_err());
-        let groups = read_file(text, Language::PromQl, ReadOptions { ignore_unknown_fields: true }).unwrap();
+        let groups =
+            read_file(text, Language::PromQl, ReadOptions { ignore_unknown_fields: true, ignore_filters: false })
+                .unwrap();
         assert_eq!(groups[0].rules[0].name(), "a");
     }
 }

@@ -139,6 +139,10 @@ impl Scatter for Overlay {
         }
     }
 
+    fn has_filters(&self) -> bool {
+        self.behind.as_ref().is_none_or(|behind| behind.has_filters())
+    }
+
     fn check_filters(&self, first: &Filter) -> Result<()> {
         self.behind.as_ref().map_or(Ok(()), |behind| behind.check_filters(first))
     }
@@ -157,7 +161,9 @@ impl Scatter for Overlay {
     fn splits_series(&self, matchers: &[Matcher]) -> bool {
         let series = self.series.read().unwrap_or_else(PoisonError::into_inner);
         let splits = |behind: &Arc<dyn Scatter>| {
-            behind.splits_series(matchers) || self.hidden.has(matchers) || series.matching(matchers).next().is_some()
+            // While a query is planned, its filters have no values yet, so any series may pass.
+            let plain = Vec::from_iter(matchers.iter().filter(|matcher| !is_filter(matcher)).cloned());
+            behind.splits_series(matchers) || self.hidden.has(matchers) || series.matching(&plain).next().is_some()
         };
         self.behind.as_ref().is_some_and(splits)
     }
@@ -176,8 +182,7 @@ impl Series {
             None => self.0.range(..),
         };
         candidates.filter_map(move |((_, labels), history)| {
-            // While a query is planned, its filters have no values yet, so any series may pass.
-            let matches = matchers.iter().all(|m| is_filter(m) || m.matches(labels.get(&m.name).unwrap_or_default()));
+            let matches = matchers.iter().all(|m| m.matches(labels.get(&m.name).unwrap_or_default()));
             matches.then_some((labels, history))
         })
     }

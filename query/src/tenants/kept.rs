@@ -84,6 +84,10 @@ impl Scatter for Kept {
         Some(Arc::new(Self { behind: self.behind.without(shards)?, ..self.clone() }))
     }
 
+    fn has_filters(&self) -> bool {
+        self.behind.has_filters()
+    }
+
     fn check_filters(&self, first: &Filter) -> Result<()> {
         self.behind.check_filters(first)
     }

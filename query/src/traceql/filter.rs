@@ -37,9 +37,6 @@ pub struct FilteredTrace {
 impl TraceFilter {
     /// Reads a query. It must be one filter `{ … }` on single spans, else it is an [`Error::Parse`].
     pub fn parse(query: &str, around: Around) -> Result<Self> {
-        if let Some(filter) = super::filters::of_text(query)?.first() {
-            return Err(crate::fragment::filter::not_allowed(filter.language, "the lookup of one trace"));
-        }
         let query = parse(query).and_then(|query| validate(&query).map(|()| query)).map_err(of_filter)?;
         let unfit = |what: &str| Err(invalid(format!("only a single TraceQL filter is supported: got {what}")));
         let Body::Spans(pipeline) = &query.body else { return unfit("a metrics query") };

@@ -99,7 +99,9 @@ fn in_ns((start_ms, end_ms): (i64, i64)) -> (i64, i64) {
 async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
     let matchers = promql::parse_selector(query_of(new)?)
         .map_err(|error| bad(format!(r#"{error}; an example is orders_total{{user="ada"}}"#)))?;
-    refuse_in(&matchers, "a deletion")?;
+    if call.api.has_filters() {
+        refuse_in(&matchers, "a deletion")?;
+    }
     let range_ms = range_ms(new, TIME_MS_MAX)?;
     if !call.api.config().admin_api {
         return Err(ApiError::Conflict("this node deletes no series; set metrics.admin_api=true".to_owned()));
@@ -113,7 +115,8 @@ async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Fo
 
 async fn lines(call: &Call, [own, kept]: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
     let query = query_of(new)?;
-    check_deletion(query).map_err(|error| bad(format!(r#"{error}; an example is {{app="shop"}} |= "password""#)))?;
+    check_deletion(query, call.api.has_filters())
+        .map_err(|error| bad(format!(r#"{error}; an example is {{app="shop"}} |= "password""#)))?;
     let query = if *call.tenant == *TENANT_OWN { without_audit_trail(query)? } else { query.to_owned() };
     let (start_ms, end_ms) = range_ms(new, call.api.now_ms())?;
     let range_ns = in_ns((start_ms, end_ms));

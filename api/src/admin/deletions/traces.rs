@@ -73,7 +73,9 @@ pub(super) async fn search(
     query: &str,
     range_ns: (i64, i64),
 ) -> Result<Matches, ApiError> {
-    traceql::refuse_filters(query, "a deletion")?;
+    if call.api.has_filters() {
+        traceql::refuse_filters(query, "a deletion")?;
+    }
     let query = SearchQuery::TraceQl(query.to_owned());
     let request =
         SearchRequest { query, start_ns: range_ns.0, end_ns: range_ns.1, limit: IDS_MAX + 1, spans_per_set: 1 };

@@ -41,7 +41,7 @@ pub(super) async fn query(
     if query.limit == 0 || query.start_ns >= query.end_ns {
         return Ok(super::ask::Account::default().answer(LogValue::Streams(Vec::new()), ctx.memory.open()));
     }
-    let scatter = &filtered(scatter, ctx, log.filters()?, (query.start_ns, query.end_ns - 1)).await?;
+    let scatter = &filtered(scatter, ctx, log.filters(), (query.start_ns, query.end_ns - 1)).await?;
     let account = ask(scatter, ctx, Ask::Logs(request), |reply| match reply {
         Reply::Entries(entries) => merge.add(entries),
         _ => Err(corrupt("LogQL reply", "not entries")),
@@ -60,7 +60,7 @@ pub(crate) async fn values(
     set: &mut ValueSet,
 ) -> Result<()> {
     Pipeline::compile(&log.stages, Wanted::All)?;
-    let scatter = &filtered(scatter, ctx, log.filters()?, range_ns).await?;
+    let scatter = &filtered(scatter, ctx, log.filters(), range_ns).await?;
     let request = ValuesAsk {
         query: log.to_string(),
         start_ns: range_ns.0,

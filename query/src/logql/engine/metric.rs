@@ -50,12 +50,13 @@ pub(super) async fn evaluate(
 ) -> Result<(Evaluated, Charge, Account)> {
     let mut leaves = Vec::new();
     plan_leaves(expr, &mut leaves)?;
-    let (mut filters, mut range_ns) = (Vec::new(), (i64::MAX, i64::MIN));
+    let mut range_ns = (i64::MAX, i64::MIN);
     for Leaf { plan, .. } in &leaves {
         let (start_ns, end_ns) = grid.read_by(&plan.range);
         range_ns = (range_ns.0.min(start_ns), range_ns.1.max(end_ns));
-        filters.extend(plan.range.filters()?);
     }
+    let filters =
+        leaves.iter().map(|leaf| leaf.plan.range.filters()).collect::<Result<Vec<_>>>().map(|all| all.concat());
     let scatter = &filtered(scatter, ctx, filters, range_ns).await?;
     let asked: Vec<_> = leaves.iter().map(|leaf| ask_leaf(scatter, ctx, leaf, grid)).collect();
     let mut asked = stream::iter(asked).buffered(LEAVES_AT_ONCE);
@@ -67,7 +68,8 @@ pub(super) async fn evaluate(
     }
     drop(asked);
     let mut answers = leaves.into_iter().zip(answers).collect::<Vec<_>>().into_iter();
-    let mut work = Work { held: ctx.memory.open(), stop: Stop::at(ctx.deadline), grid };
+    let mut work =
+        Work { held: ctx.memory.open(), stop: Stop::at(ctx.deadline), grid, has_filters: scatter.has_filters() };
     let _waiting = work.stop.on_drop();
     let expr = expr.clone();
     let above = move || {
@@ -165,22 +167,23 @@ impl States {
         series.sort_by(|a, b| a.labels.cmp(&b.labels));
         if range.op == RangeOp::Absent {
             work.hold_series(1)?;
-            series = absent(range, &series, work.grid.steps);
+            series = absent(range, &series, work);
         }
         Ok(series)
     }
 }
 
 /// 1 at every step without samples, with the labels that the selector fixes.
-fn absent(range: &RangeExpr, present: &[Series], steps: usize) -> Vec<Series> {
+fn absent(range: &RangeExpr, present: &[Series], work: &Work) -> Vec<Series> {
     let matchers = &range.log.matchers;
     let fixed = matchers
         .iter()
-        .filter(|m| m.op == MatchOp::Eq && !is_filter(m) && matchers.iter().filter(|o| o.name == m.name).count() == 1)
+        .filter(|m| !(work.has_filters && is_filter(m)))
+        .filter(|m| m.op == MatchOp::Eq && matchers.iter().filter(|o| o.name == m.name).count() == 1)
         .map(|m| (m.name.as_str(), m.value.as_str()));
     let labels = SeriesLabels::from_pairs(fixed).unwrap_or_else(|_| SeriesLabels::empty());
     let value = |step: usize| present.iter().all(|s| s.values[step].is_none()).then_some(1.0);
-    let values: Vec<_> = (0..steps).map(value).collect();
+    let values: Vec<_> = (0..work.grid.steps).map(value).collect();
     if values.iter().all(Option::is_none) { Vec::new() } else { vec![Series { labels, values }] }
 }
 

@@ -39,6 +39,8 @@ pub(super) struct Work {
     pub(super) held: Charge,
     pub(super) stop: Stop,
     pub(super) grid: Grid,
+    /// Whether filters across signals are turned on.
+    pub(super) has_filters: bool,
 }
 
 impl Work {

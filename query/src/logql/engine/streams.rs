@@ -100,7 +100,7 @@ pub async fn series(
     end_ns: i64,
 ) -> Result<Metadata<Vec<Labels>>> {
     let scatter =
-        &filtered(scatter, ctx, Filter::of_selector(&sets.concat())?, (start_ns, end_ns.saturating_sub(1))).await?;
+        &filtered(scatter, ctx, Filter::of_selector(&sets.concat()), (start_ns, end_ns.saturating_sub(1))).await?;
     let selectors = sets.iter().map(|m| selector_text(m)).collect();
     let request = StreamsAsk { selectors, start_ns, end_ns, want: WANT_LABEL_SETS, name: String::new() };
     let mut found: BTreeSet<Labels> = BTreeSet::new();

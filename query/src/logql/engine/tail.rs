@@ -90,7 +90,9 @@ impl Tail {
         let Expr::Log(log) = parse(query)? else {
             return Err(Error::Parse { message: "only log selector is supported".to_owned() });
         };
-        log.refuse_filters("a tail")?;
+        if scatter.has_filters() {
+            log.refuse_filters("a tail")?;
+        }
         let (query, direction) = (query.to_owned(), Direction::Backward);
         let history = LogQuery { query, start_ns, end_ns: i64::MAX, step_ms: 1, interval_ns: 0, limit, direction };
         let answer = logs::query(scatter, ctx, &history, &log).await?;

@@ -51,7 +51,7 @@ impl Planner<'_> {
                 let first_select = self.selects.len();
                 let node = self.range_call(RangeFn::Present, &args[0], &[], grid)?;
                 self.push_presence(&node, first_select);
-                Ok(Node::Absent { expr: Box::new(node), labels: absent_labels(&args[0]) })
+                Ok(Node::Absent { expr: Box::new(node), labels: absent_labels(&args[0], self.has_filters) })
             }
             _ => match RangeFn::from_name(name) {
                 Some(function) => {
@@ -72,7 +72,7 @@ impl Planner<'_> {
         let first_select = self.selects.len();
         let expr = self.node(arg, grid)?;
         self.push_presence(&expr, first_select);
-        Ok(Node::Absent { expr: Box::new(expr), labels: absent_labels(arg) })
+        Ok(Node::Absent { expr: Box::new(expr), labels: absent_labels(arg, self.has_filters) })
     }
 
     /// Whether there is any series is all that matters: let the shards say so.
@@ -140,14 +140,14 @@ fn constant(expr: &Expr) -> Option<f64> {
 }
 
 /// Labels of the series that `absent` makes up: those that the selector fixes.
-fn absent_labels(arg: &Expr) -> Labels {
+fn absent_labels(arg: &Expr, has_filters: bool) -> Labels {
     let matchers: &[Matcher] = match arg.unparen() {
         Expr::Vector(selector) | Expr::Matrix { selector, .. } => &selector.matchers,
         _ => &[],
     };
     let mut out = Labels::empty();
     let mut seen: Vec<&str> = Vec::new();
-    for m in matchers.iter().filter(|m| m.name != METRIC_NAME && !is_filter(m)) {
+    for m in matchers.iter().filter(|m| m.name != METRIC_NAME && !(has_filters && is_filter(m))) {
         if m.op == MatchOp::Eq && !seen.contains(&m.name.as_str()) {
             out = labels::set(&out, &m.name, &m.value);
             seen.push(&m.name);

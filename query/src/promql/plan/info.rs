@@ -18,7 +18,9 @@ impl Planner<'_> {
             Some(_) => return unsupported("info() with a second argument that is not a selector"),
             None => Vec::new(),
         };
-        refuse_in(&data, "the second argument of info()")?;
+        if self.has_filters {
+            refuse_in(&data, "the second argument of info()")?;
+        }
         let (names, data): (Vec<Matcher>, Vec<Matcher>) = data.into_iter().partition(|m| m.name == METRIC_NAME);
         let Some(names) = info_names(names) else { return unsupported("this selection of info metrics") };
         let base = self.node(&args[0], grid)?;

@@ -171,7 +171,7 @@ impl<'a> Run<'a> {
 
     async fn scatter(&self, scatter: &Arc<dyn Scatter>) -> Result<Arc<dyn Scatter>> {
         let range_ns = (self.grid.start_ns.saturating_add(1), self.grid.end_ns());
-        filtered(scatter, self.ctx, filters::of_text(&self.request.query)?, range_ns).await
+        filtered(scatter, self.ctx, filters::of_text(&self.request.query), range_ns).await
     }
 
     /// Adds the counts over `grid` to the query's buckets from `first` on.

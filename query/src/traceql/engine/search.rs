@@ -64,7 +64,7 @@ async fn scatter_of(
     ctx: &QueryContext,
     request: &SearchRequest,
 ) -> Result<Arc<dyn Scatter>> {
-    let filters = if let SearchQuery::TraceQl(text) = &request.query { filters::of_text(text)? } else { Vec::new() };
+    let filters = if let SearchQuery::TraceQl(text) = &request.query { filters::of_text(text) } else { Ok(Vec::new()) };
     filtered(scatter, ctx, filters, (request.start_ns, request.end_ns)).await
 }
 
@@ -77,7 +77,7 @@ pub(crate) async fn values(
     set: &mut ValueSet,
 ) -> Result<()> {
     Plan::new(&parse(&filter.query)?)?;
-    let scatter = &filtered(scatter, ctx, filters::of_text(&filter.query)?, (start_ns, end_ns)).await?;
+    let scatter = &filtered(scatter, ctx, filters::of_text(&filter.query), (start_ns, end_ns)).await?;
     let bounds = Bounds { start_ns, end_ns, limit: 0, spans_per_set: 0 };
     let ask = Values { query: filter.query.clone(), bounds, field: filters::field(filter, &filter.inner)?.to_string() };
     gather(scatter, ctx, Ask::Values(ask), &mut |frame| set.extend(frame.values.iter().map(|found| &*found.value)))

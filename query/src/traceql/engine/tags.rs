@@ -56,7 +56,7 @@ pub async fn tags(
     end_ns: i64,
     limit: usize,
 ) -> Result<TagsAnswer> {
-    let filters = lenient::filter(query)?.map_or(Ok(Vec::new()), Query::filters)?;
+    let filters = lenient::filter(query)?.map_or(Ok(Vec::new()), Query::filters);
     let wanted = match scope {
         TagScope::Any => None,
         TagScope::Resource => Some(Scope::Resource),
@@ -131,7 +131,7 @@ pub async fn tag_values(
 ) -> Result<TagValuesAnswer> {
     let field =
         parse_field(tag).map_err(|_| Error::Parse { message: format!("please provide a valid tagName: {tag}") })?;
-    let filters = lenient::filter(query)?.map_or(Ok(Vec::new()), Query::filters)?;
+    let filters = lenient::filter(query)?.map_or(Ok(Vec::new()), Query::filters);
     if let Some(values) = fixed(&field) {
         return Ok(TagValuesAnswer { values, ..TagValuesAnswer::default() });
     }

@@ -93,8 +93,8 @@ async fn upgrade(kept: &Kept, second: &Kept) {
             settings["cluster"].get("remote_write.enabled").cloned().ok_or(settings.to_string())
         });
         assert_eq!(forwarding.await, "false", "0.2.0 has ignored remote_write");
-        let filtered = http.get("/api/v1/query", &[("query", "up{__promql__=`on(job) up`}")]).await.text();
-        assert!(filtered.contains("query.across_signals=true"), "{filtered}");
+        let filtered = http.get("/api/v1/query", &[("query", "up{__promql__=`x`}")]).await.text();
+        assert!(filtered.contains(r#""result":[]"#), "{filtered}");
         let mcp = http.post("/api/mcp", &[], Vec::new()).await;
         assert!(mcp.status == 404 && mcp.text().contains("mcp.enabled=true"), "{}", mcp.text());
     }

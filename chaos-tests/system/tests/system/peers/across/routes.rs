@@ -104,6 +104,41 @@ async fn a_wrong_or_forbidden_filter_gets_advice() {
     let by_span_metrics = "m{__traceql__=`on(n) {} | rate() by (.n)`}";
     refuses("few", METRICS, by_span_metrics, "exceeds the limit of 2m").await;
     assert_eq!(data.rows(http, METRICS, by_span_metrics).await.len() as u64, ROWS);
+}
+
+#[tokio::test]
+async fn reserved_names_are_plain_labels_while_filters_are_off() {
+    let (cluster, data) = filled().await;
+    let http = &cluster.http;
+    let run = |words: &[&str]| output_of(&mut trine(cluster.first(), words));
+    let answer =
+        async |tenant, path, query: &str| data.ask(http, tenant, path, query).await.success().map(|reply| reply.text());
     admin(http, "", Method::PATCH, "/admin/v1/settings", json!({"settings": {"query.across_signals": "false"}})).await;
-    refuses("other", METRICS, &selector, "query.across_signals=true").await;
+    until("the setting", TIMEOUT, || answer("default", METRICS, "m{__logql__=`x`}")).await;
+    let file = cluster.dir().join("input");
+    for name in ["__promql__", "__logql__", "__traceql__"] {
+        let time_s = data.start_s + 60;
+        std::fs::write(&file, format!("p{{n=\"1\",{name}=\"x\"}} 1 {time_s}\np{{n=\"2\"}} 1 {time_s}\n# EOF\n"))
+            .unwrap();
+        run(&["import", file.to_str().unwrap()]);
+        for op in ["=", "=~"] {
+            assert_eq!(data.rows(http, METRICS, &format!("p{{{name}{op}`x`}}")).await, [1].into());
+        }
+        for (tenant, path, query, part) in [
+            ("default|b", METRICS, "p{NAME=`x`}", name),
+            ("default", "/api/v1/series", "p{NAME=`x`}", name),
+            ("default", METRICS, "absent(p{NAME=`y`})", name),
+            ("default", METRICS, "info(p, {NAME=``})", name),
+            ("default", LOGS, "{app=`a`, NAME!=`x`} | label_format NAME=`7` | NAME > 5", name),
+            ("default", LOGS, "absent_over_time({NAME=`x`}[1m])", name),
+            ("default", TRACES, "{ .NAME = `x` || true } | select(.NAME)", "traceID"),
+        ] {
+            let text = answer(tenant, path, &query.replace("NAME", name)).await.expect(query);
+            assert!(text.contains(part), "{query}: {text}");
+        }
+        std::fs::write(&file, format!("groups: [{{name: g, rules: [{{record: r, expr: 'p{{{name}=`x`}}'}}]}}]"))
+            .unwrap();
+        run(&["rules", "load", file.to_str().unwrap()]);
+        run(&["delete", "logs", &format!("{{{name}=`x`}}"), "--dry-run"]);
+    }
 }
