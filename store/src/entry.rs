@@ -32,6 +32,8 @@
 //!   signal(u8)
 //! kind 13, change the objects in the bucket (from level 3 on):
 //!   change                                         `docs/formats/tier.md`
+//! kind 14, give up lost blocks (from level 4 on):
+//!   request reason(u8) count (tenant facts)*       the request is as in kind 3
 //! kind 16, take back expiry that lies in the future (from level 4 on):
 //!   signal(u8) now_ms cutoffs                      these replace the cut-offs after `now_ms`
 //!
@@ -44,6 +46,7 @@ use crate::facts::CompactRequest;
 use crate::generator::Command;
 use crate::level::Level;
 use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep};
+use crate::lost::Loss;
 use crate::model::{STORED_TENANT_BYTES_MAX, Signal, Spreads};
 use crate::objects::ObjectChange;
 use crate::part::{MetricsBody, PartRef, RowsBody};
@@ -141,6 +144,11 @@ pub enum Entry<'a> {
     /// A seal of log lines or of spans alone.
     SealRows(Signal),
     Compact(CompactRequest),
+    /// Drops the inputs of the request without reading them.
+    GiveUp {
+        request: CompactRequest,
+        loss: Loss,
+    },
     Expire {
         signal: Signal,
         cutoffs: Cutoffs,
@@ -204,6 +212,11 @@ impl<'a> Entry<'a> {
                 signal => Ok(Self::SealRows(signal)),
             }),
             13 => whole(&mut r, |r| ObjectChange::decode(r).map(Self::Objects)),
+            14 => whole(&mut r, |r| {
+                let request = CompactRequest::decode(r)?;
+                let none = Error::Invalid { what: "reason of a loss", at: r.position() };
+                Ok(Self::GiveUp { request, loss: Loss::decode(r)?.ok_or(none)? })
+            }),
             16 => whole(&mut r, |r| {
                 Ok(Self::Rewind {
                     signal: Signal::decode(r)?,
@@ -306,6 +319,14 @@ pub fn encode_seal_rows(signal: Signal) -> Vec<u8> {
 pub fn encode_compact(request: &CompactRequest) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 3];
     request.encode(&mut out);
+    out
+}
+
+/// Encodes an entry that gives up lost blocks. The shard must have level 4.
+pub fn encode_give_up(request: &CompactRequest, loss: &Loss) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 14];
+    request.encode(&mut out);
+    Loss::encode(Some(loss), &mut out);
     out
 }
 
@@ -549,7 +570,7 @@ mod tests {
             ("010602", Ok(Entry::Raise { level: Level::SECOND }))
         );
         assert_eq!(Entry::decode(&[1, 6, 3]), Ok(Entry::Raise { level: Level::THIRD }));
-        assert!(Entry::decode(&[1, 6, 0]).is_err() && Entry::decode(&[1, 6, 4]).is_err());
+        assert!(Entry::decode(&[1, 6, 0]).is_err() && Entry::decode(&[1, 6, 5]).is_err());
     }
 
     /// Kind 7, which the next release writes for the first time.
@@ -595,7 +616,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn garbage_never_panics(mut bytes: Vec<u8>, kind in 0u8..9) {
+        fn garbage_never_panics(mut bytes: Vec<u8>, kind in 0u8..17) {
             if kind > 0 { bytes.splice(0..0, [1, kind]); }
             let _unchecked = Entry::decode(&bytes);
         }

@@ -10,6 +10,7 @@
 //! wal                           the one write-ahead log of a node
 //! model part entry codec        facts, and the forms in which they travel
 //! read_at cold objects          reads by range; blocks whose content lies in a bucket; their descriptions
+//! lost                          the tenants and times of blocks that cannot be read
 //! memory block_cache            accounts of queries; the cache of indexes
 //! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
@@ -28,6 +29,7 @@ pub mod index;
 pub mod inspect;
 pub mod level;
 pub mod limits;
+pub mod lost;
 pub mod memory;
 pub mod model;
 pub mod objects;

@@ -9,6 +9,7 @@ mod damage;
 mod dedup;
 mod files;
 mod ledger;
+mod losses;
 mod manifest;
 mod offer;
 mod plan;

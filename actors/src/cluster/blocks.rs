@@ -1,4 +1,5 @@
 //! What blocks there are, as replicas tell each other and the admin API.
+mod lost;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,8 @@ use trine_store::limits::Tombstone;
 use trine_store::model::Signal;
 use trine_store::shard::{BlockEntry, Compaction, Manifest, ShardView};
 
+pub use crate::shard::LostBlock;
+pub use lost::GiveUpError;
 pub use table::{BlockTable, BlockWindow, ShardBlocks};
 
 use super::{ADMIN_TIMEOUT, Cluster};

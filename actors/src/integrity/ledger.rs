@@ -106,16 +106,40 @@ fn books_rows(ledger: &Ledger) -> Vec<BooksRow> {
 }
 
 fn books_row(tenant: &str, signal: Signal, books: &Books) -> BooksRow {
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited } = *books;
+    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost } = *books;
     let (tenant, signal) = (tenant.to_owned(), u32::from(signal as u8));
-    BooksRow { tenant, signal, applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
+    BooksRow {
+        tenant,
+        signal,
+        applied,
+        deduplicated,
+        conflicting,
+        sealed,
+        folded,
+        expired,
+        deleted,
+        moved,
+        inherited,
+        lost,
+    }
 }
 
 impl From<&BooksRow> for Books {
     fn from(row: &BooksRow) -> Self {
-        let BooksRow { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, .. } =
-            *row;
-        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
+        let BooksRow {
+            applied,
+            deduplicated,
+            conflicting,
+            sealed,
+            folded,
+            expired,
+            deleted,
+            moved,
+            inherited,
+            lost,
+            ..
+        } = *row;
+        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost }
     }
 }
 

@@ -391,20 +391,20 @@ pub(super) struct Recovered {
     pub(super) damaged: Vec<BlockDamage>,
 }
 
-/// Recovers a shard's state from its directory: manifest, blocks, no strays.
+/// Recovers a shard's state from its directory: manifest, blocks, no strays. Its log has dropped the entries before `log_first`.
 pub(super) fn recover(
     shard: u32,
     dir: &std::path::Path,
     config: trine_store::shard::ShardConfig,
+    log_first: u64,
 ) -> Result<Recovered, FileError> {
-    let manifest = trine_store::shard::read_manifest(dir)?;
-    trine_store::shard::remove_strays(dir, manifest.as_ref())?;
-    trine_store::shard::forget_merges(dir)?;
-    let Some(manifest) = manifest else {
-        let manifest = Manifest { shard, ..Manifest::default() };
-        return Ok(Recovered { state: ShardState::new(shard, config, None), manifest, damaged: Vec::new() });
-    };
+    let manifest = trine_store::shard::read_manifest(dir)?.unwrap_or_else(|| Manifest { shard, ..Manifest::default() });
     let (blocks, damaged) = config.opener().open(dir, &manifest.blocks)?;
+    // A stray may have the last copy of a damaged block's data, or of data that an outdated manifest does not know.
+    if damaged.is_empty() && log_first <= manifest.position.index + 1 {
+        trine_store::shard::remove_strays(dir, Some(&manifest))?;
+    }
+    trine_store::shard::forget_merges(dir)?;
     let state = ShardState::new(shard, config, Some((manifest.clone(), blocks)));
     Ok(Recovered { state, manifest, damaged })
 }

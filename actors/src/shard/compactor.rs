@@ -181,8 +181,9 @@ async fn look(
     if let Some(change) = rules.and_then(|rules| next_change(&view.logs.hidden.ages, &rules, now_ms)) {
         handle.propose(encode_age_streams(&change), false).await?;
     }
+    handle.expire_lost().await?;
     // One at a time, so that each plan is made of what the last one has left.
-    if !handle.observed().pending.load().is_empty() {
+    if handle.is_compacting() {
         return Ok(());
     }
     // Merges delete nothing by this time, so they need not wait for its confirmation.
@@ -209,14 +210,14 @@ async fn plan_compactions(
     let manifest = handle.observed().manifest.load_full();
     let view = handle.view();
     let with_expired_stream = searched.expired_block(&view, &config.expiry).await;
-    let lost = handle.observed().lost.load_full();
+    let unusable = handle.unusable_blocks();
     let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
     let mut wanted = BTreeSet::new();
     for signal in Signal::ALL {
         let cutoffs = cutoffs_of(&view, signal);
         let times = tenant_times(&view, signal);
         let expiry_of = |entry: &BlockEntry| {
-            let times = times.get(&*entry.file).filter(|_| !lost.contains_key(&entry.file))?;
+            let times = times.get(&*entry.file).filter(|_| !unusable.contains(&entry.file))?;
             let now = now_ms.saturating_mul(unit_of(signal));
             match expiry(times.iter().map(|(tenant, min, max)| (*tenant, *min, *max)), &cutoffs, now) {
                 shard::Expiry::Wholly => Some(shard::Expiry::Wholly),
@@ -244,10 +245,7 @@ async fn plan_compactions(
             request = plan(&policy, &manifest, signal, now_ms, &of_local)
                 .filter(|request| cold(request).is_empty() && in_bucket(request).is_empty());
         }
-        // A lost block comes back or its replica is replaced; until then there is nothing to merge it with.
-        let Some(request) = request.filter(|request| !request.inputs.iter().any(|file| lost.contains_key(file))) else {
-            continue;
-        };
+        let Some(request) = request else { continue };
         let (blocks, window_ms) = (request.inputs.len(), request.window_ms);
         handle.propose(encode_compact(&request), false).await?;
         debug!(shard = handle.shard, signal = signal.as_str(), blocks, window_ms, "compaction proposed");

@@ -58,7 +58,7 @@ impl ShardHandle {
         let mut needed =
             if self.group.is_leader() { BTreeSet::clone(&self.observed.wanted.load()) } else { BTreeSet::new() };
         let view = self.view();
-        for compaction in self.observed.pending.load().iter() {
+        for compaction in self.observed.pending.load().iter().filter(|noted| noted.loss.is_none()) {
             let cold = view.cold_times(compaction.request.signal);
             needed.extend(compaction.request.inputs.iter().filter(|file| !cold.contains_key(file.as_str())).cloned());
             needed.extend(cold_inputs(&view, &compaction.request, &compaction.cutoffs));

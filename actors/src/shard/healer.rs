@@ -81,6 +81,7 @@ impl Healer {
             // Only this task moves blocks into quarantine.
             let lost = self.handle.observed().lost.load_full();
             self.outvoted.retain(|file, _| lost.contains_key(file));
+            let is_idle = lost.is_empty() && self.open_records().is_empty();
             tokio::select! {
                 _ = stop.changed() => return,
                 complaint = self.complaints.recv() => match complaint {
@@ -88,10 +89,33 @@ impl Healer {
                     Some(Complaint::Outvoted { file, digest }) => self.give_in(&file, digest).await,
                     None => return,
                 },
-                _ = ticks.tick(), if !lost.is_empty() => self.heal_all().await,
+                _ = ticks.tick(), if !is_idle => {
+                    self.heal_all().await;
+                    self.review_records().await;
+                }
             }
-            if lost.is_empty() {
+            if is_idle {
                 ticks.reset();
+            }
+        }
+    }
+
+    /// The blocks of this replica that the list of damage has as not healed.
+    fn open_records(&self) -> Vec<String> {
+        let folder = self.thing("").what;
+        let open = self.healing.records().into_iter().filter(|record| record.state != State::Healed);
+        open.filter_map(|record| Some(record.what.strip_prefix(&folder)?.to_owned())).collect()
+    }
+
+    /// Closes the records of blocks that are gone, and looks again at objects that were damaged before a restart.
+    async fn review_records(&self) {
+        for file in self.open_records() {
+            match self.entry(&file) {
+                _ if self.is_lost(&file) => {}
+                None => {
+                    self.record(&file, State::Healed, "the block has expired, or was merged or given up".into()).await
+                }
+                Some(entry) => self.review_object(&entry).await,
             }
         }
     }
@@ -182,12 +206,22 @@ impl Healer {
             Err(NotHealed { reason, hopeless }) => {
                 warn!(shard, file, reason, "a block in quarantine is not healed yet");
                 let state = if hopeless { State::Failed } else { State::Healing };
-                self.record(&file, state, reason).await;
+                let detail = if hopeless { format!("{}; {reason}", self.advice(entry)) } else { reason };
+                self.record(&file, state, detail).await;
                 if self.addr.send(SetHopeless { file, hopeless }).await.is_err() {
                     info!(shard, "the replica stopped while a block was healed");
                 }
             }
         }
+    }
+
+    /// The next step for a block without a copy.
+    fn advice(&self, entry: &BlockEntry) -> String {
+        let place = match &entry.cold {
+            Some(object) => format!("the object {}", object.path()),
+            None => format!("the file {}", self.path(&entry.file).display()),
+        };
+        format!("put {place} back, or see `trine admin healing give-up`")
     }
 
     /// Puts a sound copy in; tells where it is from.

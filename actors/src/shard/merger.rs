@@ -17,6 +17,7 @@ use trine_store::{rows, tsdb};
 use super::actor::ShardActor;
 use super::error::WorkError;
 use super::evicted::cold_inputs;
+use super::losses::despite_losses;
 use super::pool::Pool;
 use crate::error::chain;
 
@@ -199,24 +200,30 @@ impl ShardActor {
         // A merge counts until its block is put in, or a second one would write to the same file.
         let is_busy = self.merging.is_some() || !self.merged.is_empty() || self.swapping;
         // Which compactions are void is known once all blocks before them are there.
-        if is_busy || self.sealing_at.front().is_some_and(|at| *at < last) {
+        if is_busy || self.sealing_at.front().is_some_and(|at| *at <= last) {
             return;
         }
         let manifest = self.observed.manifest.load_full();
         self.state.settle_pending(&manifest);
         self.publish_pending();
-        let lost = self.observed.lost.load();
-        let is_sound = |c: &&Compaction| c.request.inputs.iter().all(|file| !lost.contains_key(file));
+        let view = self.observed.view.load_full();
         // The service `tier` fetches cold inputs, so that a merge reads at most a remnant from the bucket.
-        let is_local = |c: &&Compaction| cold_inputs(&self.observed.view.load(), &c.request, &c.cutoffs).is_empty();
-        let ready = self.state.pending().iter().filter(|c| c.is_ready(&manifest)).filter(is_local).find(is_sound);
-        let Some(job) = ready.map(|c| CompactJob::new(c, &manifest, &self.config)) else { return };
+        let is_local = |c: &&Compaction| c.loss.is_some() || cold_inputs(&view, &c.request, &c.cutoffs).is_empty();
+        let ready = self
+            .state
+            .pending()
+            .iter()
+            .filter(|c| c.is_ready(&manifest))
+            .filter(is_local)
+            .find_map(|c| despite_losses(c, &view, &manifest));
+        let Some(job) = ready.map(|c| CompactJob::new(&c, &manifest, &self.config)) else { return };
         let cancelled = Arc::new(AtomicBool::new(false));
         self.merging = Some(Merging { cancelled: cancelled.clone() });
         let (dir, merges, files) = (self.dir.clone(), self.merges.clone(), self.merge_files.clone());
         let (addr, resets) = (ctx.address(), self.resets);
         let leader_blocks = self.leader_blocks.clone();
-        let wanted = leader_blocks.of_compaction(&job, self.state.level(), &cancelled);
+        let wanted =
+            leader_blocks.of_compaction(&job, self.state.level(), &cancelled).filter(|_| job.compaction.loss.is_none());
         let work = async move {
             let mut fetched = leader_blocks.fetch(wanted, &files).await;
             let held = files.acquire_owned().await;
@@ -265,6 +272,7 @@ impl ShardActor {
     /// Takes over what a compaction has put on disk.
     pub(super) fn take_swapped(&mut self, swapped: &Swapped, ctx: &mut Context<Self>) {
         self.retire_others(&swapped.manifest, ctx);
+        self.change_lost(|lost| lost.retain(|file, _| !swapped.removed.contains(file)));
         self.state.swapped(swapped);
         self.observed.manifest.store(Arc::new(swapped.manifest.clone()));
         if self.sealing_at.is_empty() {

@@ -105,7 +105,7 @@ struct RepairDone {
 
 impl ShardActor {
     /// Publishes a change of what is in quarantine.
-    fn change_lost(&self, change: impl FnOnce(&mut BTreeMap<String, Lost>)) {
+    pub(super) fn change_lost(&self, change: impl FnOnce(&mut BTreeMap<String, Lost>)) {
         let mut lost = (**self.observed.lost.load()).clone();
         change(&mut lost);
         self.observed.lost.store(Arc::new(lost));
@@ -197,10 +197,7 @@ impl Handler<RepairDone> for ShardActor {
                 });
                 self.publish();
             }
-            Written::Adopted(swapped) => {
-                self.change_lost(|lost| lost.retain(|file, _| !swapped.removed.contains(file)));
-                self.take_swapped(&swapped, ctx);
-            }
+            Written::Adopted(swapped) => self.take_swapped(&swapped, ctx),
         });
         // Nobody waits any more when the replica is being closed.
         drop(msg.done.send(result));

@@ -103,7 +103,8 @@ impl Replica {
         let damage_met = Arc::new(AtomicU64::new(0));
         let config = ShardConfig { on_damage: on_damage(&complain, &damage_met), ..context.config.clone() };
         let (recover_dir, recover_config) = (dir.clone(), config.clone());
-        let recovered = context.pool.run(move || recover(shard, &recover_dir, recover_config)).await;
+        let log_first = context.device.bounds(replica).first_index;
+        let recovered = context.pool.run(move || recover(shard, &recover_dir, recover_config, log_first)).await;
         let Recovered { mut state, manifest, damaged } = recovered
             .map_err(|_| Error::Panicked { what: "the shard's files" })?
             .map_err(|source| file_error(shard, source))?;

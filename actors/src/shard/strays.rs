@@ -49,8 +49,8 @@ impl Handler<RemoveStrays> for ShardActor {
     fn handle(&mut self, msg: RemoveStrays, ctx: &mut Self::Context) {
         let RemoveStrays { signal, done } = msg;
         let is_merging = self.merging.is_some() || !self.merged.is_empty();
-        let is_healing =
-            !self.repairs.is_empty() || self.observed.lost.load().keys().any(|file| is_file_of(signal, file));
+        let is_healing = !self.repairs.is_empty()
+            || self.observed.lost.load().iter().any(|(file, lost)| is_file_of(signal, file) && !lost.hopeless);
         if self.writing || self.installs > 0 || self.removals > 0 || is_merging || is_healing {
             return;
         }

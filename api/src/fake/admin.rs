@@ -4,7 +4,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten,
-    AdminHealing, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation,
+    AdminHealing, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostBlocks, AdminLostShard, AdminNode, AdminOperation,
     AdminOperationState, AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode,
     AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade,
     AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest,
@@ -198,6 +198,10 @@ impl DemotionAdmin for Cluster {
 impl HealingAdmin for Cluster {
     async fn healing(&self) -> AdminHealing {
         AdminHealing::default()
+    }
+
+    async fn give_up(&self, _: Option<u32>, _: bool) -> Result<AdminLostBlocks, NotChanged> {
+        Ok(AdminLostBlocks::default())
     }
 }
 

@@ -11,14 +11,16 @@ use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::put_uvarint;
 use trine_store::entry::{
-    SealReason, WriteEntryBuilder, encode_objects, encode_register, encode_rewind, encode_seal, encode_seal_rows,
+    SealReason, WriteEntryBuilder, encode_give_up, encode_objects, encode_register, encode_rewind, encode_seal,
+    encode_seal_rows,
 };
 use trine_store::level::Level;
+use trine_store::lost::{Loss, LossReason};
 use trine_store::model::{AttrsBuilder, LabelsBuilder, Scope, Signal, Value, intrinsic};
 use trine_store::objects::{Object, ObjectChange, Objects};
 use trine_store::part::{MetricsPartBuilder, PartRef, RowsPartBuilder, SampleKind};
 use trine_store::registers::{RegisterChange, Registers};
-use trine_store::shard::{BlockEntry, LogPosition, Manifest, ProposerTable};
+use trine_store::shard::{BlockEntry, CompactRequest, LogPosition, Manifest, ProposerTable};
 use trine_store::wal::{Mark, Wal, WalConfig};
 
 use crate::cluster::Here;
@@ -182,6 +184,8 @@ fn entries() -> Vec<Vec<u8>> {
     entries.extend([encode_seal(SealReason::HeadAge), encode_seal_rows(Signal::Logs)]);
     entries.push(encode_rewind(Signal::Logs, 9, &Default::default()));
     entries.extend([ObjectChange::Stored(object()), ObjectChange::Round(1)].iter().map(encode_objects));
+    let request = CompactRequest { signal: Signal::Logs, window_ms: 0, inputs: vec![object().block.file.clone()] };
+    entries.push(encode_give_up(&request, &Loss { reason: LossReason::Requested, facts: [("t".into(), 2)].into() }));
     entries
 }
 
@@ -204,7 +208,13 @@ fn manifests() -> Vec<Vec<u8>> {
     let third = Manifest { level: Level::THIRD, ahead: [0, 5, 7], generator: log.generator(), ..manifest() };
     let blocks = vec![object().evicted()];
     let tiered = Manifest { level: Level::THIRD, objects: Objects::from_blocks(&blocks).into(), blocks, ..manifest() };
-    vec![manifest().encode(), second.encode(), third.encode(), tiered.encode()]
+    vec![
+        manifest().encode(),
+        second.encode(),
+        third.encode(),
+        tiered.encode(),
+        Manifest { level: Level::FOURTH, ..manifest() }.encode(),
+    ]
 }
 
 fn object() -> std::sync::Arc<Object> {

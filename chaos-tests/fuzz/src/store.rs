@@ -19,7 +19,9 @@ pub(crate) const TARGETS: [crate::Decoder; 9] = [
     ("part", part),
     ("entry", entry),
     ("manifest", manifest),
-    ("dedup_window", |bytes| drop(DedupWindow::decode(Level::SECOND, &mut Reader::new(bytes)))),
+    ("dedup_window", |bytes| {
+        drop([Level::SECOND, Level::FOURTH].map(|level| DedupWindow::decode(level, &mut Reader::new(bytes))))
+    }),
     ("metrics_block", metrics_block),
     ("rows_block", rows_block),
     ("wal_segment", wal_segment),

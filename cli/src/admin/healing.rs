@@ -1,7 +1,9 @@
 //! `trine admin healing`.
+mod give_up;
+
 use std::fmt::Write;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use trine_protocol::admin::AdminHealing;
 
 use super::super::out;
@@ -12,11 +14,22 @@ use crate::moment::now_ms;
 #[derive(Debug, Args)]
 pub(super) struct HealingFlags {
     /// Print the JSON document of the admin API.
-    #[arg(long)]
+    #[arg(long, global = true)]
     json: bool,
+    #[command(subcommand)]
+    command: Option<HealingCommand>,
 }
 
-pub(super) async fn show(client: &Client, HealingFlags { json }: HealingFlags) -> Result<(), Error> {
+#[derive(Debug, Subcommand)]
+enum HealingCommand {
+    /// List the blocks without a sound copy, and drop them with --confirm.
+    GiveUp(give_up::GiveUpFlags),
+}
+
+pub(super) async fn show(client: &Client, HealingFlags { json, command }: HealingFlags) -> Result<(), Error> {
+    if let Some(HealingCommand::GiveUp(flags)) = command {
+        return give_up::run(client, flags, json).await;
+    }
     let view: AdminHealing = client.get("/admin/v1/healing").await?;
     out::document(json, &view, || table(&view, now_ms().unsigned_abs()))
 }

@@ -145,6 +145,14 @@ fn table(ledger: &AdminLedger, verified: bool) -> String {
             counted(r.shadowed),
         ));
     }
+    for r in ledger.facts.iter().filter(|r| r.lost > 0) {
+        line(format_args!(
+            "{} {}: DELETED includes {} in lost blocks that were given up",
+            named(&r.tenant),
+            r.signal,
+            r.lost
+        ));
+    }
     for n in &ledger.nodes {
         if let Some(reason) = &n.unreachable {
             line(format_args!("{}: NO ANSWER: {reason}; its requests and data are missing from these counts", n.node));

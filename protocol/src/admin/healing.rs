@@ -61,3 +61,29 @@ pub struct AdminHealing {
     /// Nodes that do not answer. Their damage is missing from `records`.
     pub silent: Vec<String>,
 }
+
+/// The blocks that their shards cannot read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminLostBlocks {
+    pub blocks: Vec<AdminLostBlock>,
+}
+
+/// A block that its shard cannot read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminLostBlock {
+    pub shard: u32,
+    pub file: String,
+    pub signal: String,
+    /// Number of its samples, log lines or spans.
+    pub items: u64,
+    /// Time of the oldest item, Unix ms.
+    pub start_ms: i64,
+    /// Time of the newest item, Unix ms.
+    pub end_ms: i64,
+    /// Up to 20 tenants that may have data in it.
+    pub tenants: Vec<String>,
+    /// Whether the nodes still look for a copy. Such a block is not given up.
+    pub may_heal: bool,
+    /// Whether this request has given it up.
+    pub given_up: bool,
+}

@@ -52,6 +52,9 @@ pub struct AdminLedgerRow {
     pub expired: u64,
     /// Facts deleted by request, counted as `expired` is.
     pub deleted: u64,
+    /// Those of `deleted` that were in lost blocks which an operator has given up.
+    #[serde(default)]
+    pub lost: u64,
     /// Facts that queries could see at the last recount. At that time, `applied = readable + shadowed + expired + deleted`.
     pub readable: Option<u64>,
     /// Facts that queries could not see at the last recount, because an older fact has the same key.
@@ -128,6 +131,9 @@ pub struct AdminBooksRow {
     /// Facts that have left the replica's blocks because a split gave their slots to another shard.
     #[serde(default)]
     pub moved: u64,
+    /// Those of `deleted` that were in lost blocks which an operator has given up.
+    #[serde(default)]
+    pub lost: u64,
     /// Facts that the shard got from another shard by a split. Both shards count them as applied.
     #[serde(default)]
     pub inherited: u64,

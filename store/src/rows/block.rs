@@ -35,6 +35,7 @@ use crate::block_cache::BlockCache;
 use crate::codec::Reader;
 use crate::index::{MatchOp, Matcher};
 use crate::limits::StreamAges;
+use crate::lost::{Contents, Holding};
 use crate::memory::Account;
 use crate::model::Signal;
 use crate::read_at::ReadAt;
@@ -85,8 +86,10 @@ pub struct Block {
     ids: Range<u64>,
     /// Log index of the entry that made it.
     pub(super) made_at: u64,
-    /// The file is gone, so everything but the summary is an [`Error::Lost`].
-    is_lost: bool,
+    /// The contents of a block whose file is gone. Reads of them are an [`Error::Lost`].
+    lost: Option<Contents>,
+    /// The cold block that a place holder stands for. Its index of traces is in the outline, and so still there.
+    pub(super) outline: Option<Arc<Block>>,
 }
 
 impl Drop for Block {
@@ -106,8 +109,35 @@ impl Block {
     pub fn lost(name: &str, signal: Signal, summary: BlockSummary) -> Self {
         let footer = Footer { digest: summary.digest, ..Footer::default() };
         let mut block = Self::new(name, Arc::new(bytes::Bytes::new()), (signal, Version::First), footer);
-        (block.summary, block.is_lost) = (summary, true);
-        block
+        block.summary = summary;
+        block.holding(Contents::default())
+    }
+
+    /// A place holder that knows the contents of this block.
+    pub(crate) fn as_lost(self: &Arc<Self>) -> Self {
+        let mut lost = Self::lost(&self.name, self.signal, self.summary).holding(self.contents());
+        lost.outline = if self.is_cold() { Some(self.clone()) } else { self.outline.clone() };
+        lost
+    }
+
+    /// Tells a place holder its contents.
+    pub(crate) fn holding(mut self, contents: Contents) -> Self {
+        self.lost = Some(contents);
+        self
+    }
+
+    pub(crate) fn contents(&self) -> Contents {
+        let holding = |s: &SectionEntry| Holding {
+            tenant: s.tenant.as_str().into(),
+            facts: Some(s.rows),
+            times: (s.min_ns, s.max_ns),
+        };
+        self.lost.clone().unwrap_or_else(|| Contents(Some(self.footer.sections.iter().map(holding).collect())))
+    }
+
+    /// Whether this is a place holder that may stand for rows of the tenant between two times, both inclusive.
+    pub(super) fn has_lost(&self, tenant: &str, times_ns: (i64, i64)) -> bool {
+        self.lost.as_ref().is_some_and(|lost| self.overlaps(times_ns.0, times_ns.1) && lost.may_have(tenant, times_ns))
     }
 
     fn new(name: &str, file: Arc<dyn ReadAt>, (signal, version): (Signal, Version), footer: Footer) -> Self {
@@ -117,7 +147,8 @@ impl Block {
             cache: Arc::new(BlockCache::new(OWN_CACHE_BYTES)),
             ids: BlockCache::register_many(footer.sections.len() as u64 * SECTION_IDS),
             made_at: 0,
-            is_lost: false,
+            lost: None,
+            outline: None,
             file,
             signal,
             version,
@@ -169,7 +200,7 @@ impl Block {
 
     /// Whether this is a place holder.
     pub fn is_lost(&self) -> bool {
-        self.is_lost
+        self.lost.is_some()
     }
 
     /// Whether it may have rows in `min_ns..=max_ns`.
@@ -224,12 +255,16 @@ impl Block {
 
     /// Tenants with the least and greatest time of their rows, as the footer says.
     pub fn tenant_times(&self) -> impl Iterator<Item = (&str, i64, i64)> {
-        self.footer.sections.iter().map(|s| (s.tenant.as_str(), s.min_ns, s.max_ns))
+        self.footer
+            .sections
+            .iter()
+            .map(|s| (s.tenant.as_str(), s.min_ns, s.max_ns))
+            .chain(self.lost.iter().flat_map(Contents::times))
     }
 
     /// Whether the retention of some stream has passed all lines of its tenant here. May read the tables of streams.
     pub fn has_expired_stream(self: &Arc<Self>, ages: &StreamAges) -> Result<bool> {
-        for (at, (tenant, _, last_ns)) in self.tenant_times().enumerate() {
+        for (at, (tenant, _, last_ns)) in self.tenant_times().enumerate().filter(|_| !self.is_lost()) {
             let Some(cutoffs) = ages.of(tenant, last_ns) else { continue };
             let section = Section::uncached(self, at);
             if section.any_stream(|stream| stream.labels().is_some_and(|labels| last_ns < cutoffs.of(labels)))? {
@@ -250,7 +285,7 @@ impl Block {
     }
 
     fn position(&self, tenant: &str) -> Result<Option<usize>> {
-        if self.is_lost {
+        if self.is_lost() {
             return Err(Error::Lost { block: self.name.clone() });
         }
         Ok(self.footer.sections.binary_search_by(|section| section.tenant.as_str().cmp(tenant)).ok())

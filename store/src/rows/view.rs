@@ -18,7 +18,7 @@ use super::row::{RowBatch, TraceRows};
 use super::scan::{RowScan, ScanStats, StreamSelector};
 use super::select::Selection;
 use super::slices::{self, Extent, Slice};
-use super::spans::{SpanChunks, SpanSource, TraceScan, lookup};
+use super::spans::{NEAR_NS, SpanChunks, SpanSource, TraceScan, lookup, pieces_with};
 use super::stream::StreamInfo;
 use crate::block_cache::BlockCache;
 use crate::limits::{Cutoffs, HiddenLines, HiddenTraces, LineTombstone, LineTombstones};
@@ -161,7 +161,12 @@ impl RowsView {
         let is_own = |id: &&[u8; 16]| self.shared().is_none_or(|share| share.keeps(0, slot_of_trace(tenant, id)));
         let is_shown = |id: &[u8; 16]| self.hidden_traces.of(tenant).is_none_or(|hidden| !hidden.contains(id));
         let ids = ids.iter().filter(is_own).copied().filter(is_shown).collect();
-        let sections = self.sections(&RowScan::charged(tenant, ALL_TIMES, memory), ALL_TIMES)?;
+        let lacks_them = |outline: &Arc<Block>| {
+            let section = outline.section(tenant, memory).ok().flatten();
+            section.and_then(|section| pieces_with(&section, &ids).ok()?).is_some_and(|pieces| pieces.is_empty())
+        };
+        let scan = RowScan::charged(tenant, ALL_TIMES, memory);
+        let sections = self.sections_unless(&scan, ALL_TIMES, |lost| lost.outline.as_ref().is_some_and(lacks_them))?;
         lookup(
             (sections, self.in_heads(tenant).map(SpanSource::from)),
             &ids,
@@ -187,7 +192,10 @@ impl RowsView {
 
     /// Lists the chunks with spans that overlap the scan's time range, to be read by column. Reads no rows.
     pub fn span_chunks(&self, scan: &RowScan) -> Result<SpanChunks> {
-        let sources = (self.sections(scan, ALL_TIMES)?, self.in_heads(&scan.tenant).map(SpanSource::from));
+        // A place holder knows only the starts of its spans, whose traces may last into the range.
+        let near = (scan.min_ns.saturating_sub(NEAR_NS), scan.max_ns.saturating_add(NEAR_NS));
+        let sections = self.sections_unless(scan, ALL_TIMES, |lost| !lost.has_lost(&scan.tenant, near))?;
+        let sources = (sections, self.in_heads(&scan.tenant).map(SpanSource::from));
         SpanChunks::new(self.unexpired(scan), sources, self.reading(&scan.memory))
     }
 
@@ -268,10 +276,24 @@ impl RowsView {
         of_blocks.chain(self.heads.iter().map(|head| head.version)).max().unwrap_or_default()
     }
 
-    /// The tenant's sections in the blocks that may have rows in `times`, oldest first. Such a block is an error if it is
-    /// in quarantine. Reads nothing.
+    /// The tenant's sections in the blocks that may have rows in `times`, oldest first. A lost block with such rows is an
+    /// error, unless they have expired. Reads nothing.
     fn sections(&self, scan: &RowScan, times: (i64, i64)) -> Result<Vec<Section>> {
-        let blocks = self.blocks.iter().filter(|block| block.overlaps(times.0, times.1));
+        self.sections_unless(scan, times, |_| false)
+    }
+
+    /// Lists sections like [`Self::sections`], and skips the lost blocks that the reader does not need.
+    fn sections_unless(
+        &self,
+        scan: &RowScan,
+        times: (i64, i64),
+        is_needless: impl Fn(&Block) -> bool,
+    ) -> Result<Vec<Section>> {
+        let kept = (times.0.max(self.cutoffs.of(&scan.tenant)), times.1);
+        let blocks = self.blocks.iter().filter(|block| match block.is_lost() {
+            true => block.has_lost(&scan.tenant, kept) && !is_needless(block),
+            false => block.overlaps(times.0, times.1),
+        });
         blocks.filter_map(|block| block.section(&scan.tenant, &scan.memory).transpose()).collect()
     }
 

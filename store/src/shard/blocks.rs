@@ -24,13 +24,6 @@ pub struct OpenBlocks {
 }
 
 impl OpenBlocks {
-    /// The place holder of a block whose file is damaged.
-    pub fn lost(entry: &BlockEntry) -> Self {
-        let mut blocks = Self::default();
-        blocks.push_lost(entry);
-        blocks
-    }
-
     fn push_lost(&mut self, entry: &BlockEntry) {
         let BlockEntry { bytes, facts, series, min_time, max_time, digest, .. } = *entry;
         if entry.signal == Signal::Metrics {

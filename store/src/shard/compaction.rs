@@ -14,6 +14,7 @@ use crate::facts::{CompactRequest, CompactedFacts};
 use crate::faults::{self, Operation};
 use crate::level::Level;
 use crate::limits::{Cutoffs, HiddenLines, Limits, LineTombstone, Tombstone};
+use crate::lost::{Loss, LossReason};
 use crate::model::Signal;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error, sync_dir, write_manifest};
@@ -40,6 +41,8 @@ pub struct Compaction {
     pub lines: HiddenLines,
     /// The same for facts of other shards.
     pub share: Option<Arc<Share>>,
+    /// The facts of inputs that are dropped without being read. Such a compaction makes no block.
+    pub loss: Option<Loss>,
 }
 
 impl Compaction {
@@ -57,7 +60,14 @@ impl Compaction {
 
     pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         let (index, request) = (r.uvarint("compaction index")?, CompactRequest::decode(r)?);
-        Ok(Self { index, request, cutoffs: Arc::new(Cutoffs::decode(r)?), lines: HiddenLines::default(), share: None })
+        Ok(Self {
+            index,
+            request,
+            cutoffs: Arc::new(Cutoffs::decode(r)?),
+            lines: HiddenLines::default(),
+            share: None,
+            loss: None,
+        })
     }
 
     /// Whether it can still be carried out, now or once those `before` it have been.
@@ -244,6 +254,10 @@ impl CompactJob {
     /// Merges the inputs into a file beside the blocks, durably. Streams: the memory does not grow with the inputs' samples.
     /// `progress` is told of bytes that were read; an error of it ends the work.
     pub fn run(&self, dir: &Path, progress: &mut dyn FnMut(u64) -> io::Result<()>) -> Result<Compacted, FileError> {
+        if let Some(loss) = &self.compaction.loss {
+            let (compaction, inputs) = (self.compaction.clone(), self.inputs.clone());
+            return Ok(Compacted { compaction, inputs, output: None, facts: loss.compacted() });
+        }
         let merges_dir = dir.join(MERGES_DIR);
         fs::create_dir_all(&merges_dir).map_err(io_error("create", &merges_dir))?;
         let path = merges_dir.join(self.compaction.output());
@@ -384,6 +398,9 @@ impl Compacted {
         manifest.put(&removed, self.output.clone());
         manifest.pending.retain(|c| c.index != self.compaction.index);
         manifest.ledger.count_compacted(self.compaction.request.signal, &self.facts);
+        if let Some(loss) = self.compaction.loss.as_ref().filter(|loss| loss.reason == LossReason::Requested) {
+            manifest.ledger.count_lost(self.compaction.request.signal, loss);
+        }
         manifest.forget_unneeded();
         write_manifest(dir, &manifest)?;
         Ok(Some(Swapped { manifest, signal: self.compaction.request.signal, added, removed }))

@@ -1,10 +1,13 @@
 //! The window of parts that were applied lately, so that a retry is recognised (P3).
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::HashMap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::{Error, Reader, put_uvarint};
+use crate::entry::EntryPart;
 use crate::level::Level;
+use crate::model::Signal;
 use crate::shard::PartOutcome;
 
 /// Counts of a remembered part; which conflicts there were is not remembered.
@@ -26,6 +29,13 @@ pub struct DedupWindow {
     /// Digests in the order of their entries: (entry index, digest).
     order: VecDeque<(u64, u128)>,
     outcomes: HashMap<u128, Remembered>,
+    /// Log index of the last removal of data, by [`removal_key`]. From level 4 on.
+    removals: BTreeMap<u64, u64>,
+}
+
+/// Two tenants with one key only cost a second write, which natural keys fold. `None` stands for all tenants.
+fn removal_key(signal: Signal, tenant: Option<&str>) -> u64 {
+    xxh3_64_with_seed(tenant.unwrap_or_default().as_bytes(), signal as u64)
 }
 
 impl DedupWindow {
@@ -56,11 +66,35 @@ impl DedupWindow {
         })
     }
 
+    /// Notes that the entry at `index` removes data of a tenant, or of any. Their earlier parts may lack facts from now on.
+    pub(super) fn note_removal(&mut self, index: u64, signal: Signal, tenant: Option<&str>) {
+        self.forget_old(index);
+        let oldest = self.order.front().map_or(index, |(oldest, _)| *oldest);
+        self.removals.retain(|_, removed_at| *removed_at > oldest);
+        self.removals.insert(removal_key(signal, tenant), index);
+    }
+
+    /// Returns the assigned time with which a known part is applied again, if a removal has come after it.
+    ///
+    /// That is the time of its first coming, so the rows that are still there keep their natural keys (P3).
+    pub(super) fn time_to_restore(&self, part: &EntryPart<'_>) -> Option<i64> {
+        let known = self.outcomes.get(&part.digest)?;
+        let removed_at = |tenant| self.removals.get(&removal_key(part.signal, tenant));
+        let is_removed = *removed_at(Some(part.tenant)).max(removed_at(None))? > known.index;
+        // Level 1 has not kept the time.
+        let has_time = known.assigned_ns != 0 || part.assigned_ns == 0;
+        (is_removed && has_time).then_some(known.assigned_ns)
+    }
+
     /// Remembers a part of the entry at `index` and forgets what falls out of the window.
     pub fn insert(&mut self, index: u64, digest: u128, assigned_ns: i64, outcome: &PartOutcome) {
         let PartOutcome { accepted, repeated, conflicts_count, .. } = *outcome;
         self.outcomes.insert(digest, Remembered { index, assigned_ns, accepted, repeated, conflicts_count });
         self.order.push_back((index, digest));
+        self.forget_old(index);
+    }
+
+    fn forget_old(&mut self, index: u64) {
         while let Some(&(oldest, digest)) = self.order.front() {
             if self.order.len() <= Self::PARTS_MAX && oldest.saturating_add(Self::ENTRIES_MAX) > index {
                 break;
@@ -82,7 +116,7 @@ impl DedupWindow {
     }
 
     /// `count (index digest(u128) accepted repeated conflicts)*`, in order. From level 2 on, each has its assigned time (i64)
-    /// at the end.
+    /// at the end. From level 4 on, the removals follow: `count (key(u64) index)*`.
     pub fn encode(&self, level: Level, out: &mut Vec<u8>) {
         put_uvarint(out, self.order.len() as u64);
         for (index, digest) in &self.order {
@@ -94,6 +128,13 @@ impl DedupWindow {
             }
             if level >= Level::SECOND {
                 out.extend_from_slice(&r.assigned_ns.to_le_bytes());
+            }
+        }
+        if level >= Level::FOURTH {
+            put_uvarint(out, self.removals.len() as u64);
+            for (key, index) in &self.removals {
+                out.extend_from_slice(&key.to_le_bytes());
+                put_uvarint(out, *index);
             }
         }
     }
@@ -115,6 +156,11 @@ impl DedupWindow {
             let remembered = Remembered { index, assigned_ns, accepted, repeated, conflicts_count };
             window.outcomes.insert(digest, remembered);
             window.order.push_back((index, digest));
+        }
+        if level >= Level::FOURTH {
+            for _ in 0..r.count(9, "removals count")? {
+                window.removals.insert(r.u64("key of a removal")?, r.uvarint("index of a removal")?);
+            }
         }
         Ok(window)
     }

@@ -99,6 +99,8 @@ pub fn remove_strays(dir: &Path, manifest: Option<&Manifest>) -> Result<usize, F
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(0),
         Err(e) => return Err(io_error("list", &blocks_dir)(e)),
     };
+    // A killed process may have renamed the manifest without a sync. A power cut would then bring back the old one.
+    sync_dir(dir)?;
     let names: hashbrown::HashSet<_> = manifest.iter().flat_map(|m| &m.blocks).map(|b| b.local_file()).collect();
     let mut removed = 0;
     for file in listing {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::{CompactedFacts, PartOutcome, SealedFacts};
+use crate::lost::Loss;
 use crate::model::{STORED_TENANT_BYTES_MAX, Signal};
 use crate::shard::OpenBlocks;
 
@@ -31,22 +32,25 @@ pub struct Books {
     pub moved: u64,
     /// Those of `applied` that were in the blocks which a split began the shard with. The old shard counts them, too.
     pub inherited: u64,
+    /// Those of `deleted` that were in lost blocks which an operator has given up.
+    pub lost: u64,
 }
 
 /// Fields of [`Books`] in the order of the format.
-const FIELDS: usize = 9;
-/// The first ones of them. The others have a place of their own, and only in shards that were split.
+const FIELDS: usize = 10;
+/// The first ones of them. The others have places of their own.
 const FIRST_FIELDS: usize = 7;
 
 impl Books {
     fn fields(&self) -> [u64; FIELDS] {
-        let Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited } = *self;
-        [applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited]
+        let Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost } =
+            *self;
+        [applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost]
     }
 
     fn of_fields(fields: [u64; FIELDS]) -> Self {
-        let [applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited] = fields;
-        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
+        let [applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost] = fields;
+        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost }
     }
 
     /// The sum of both; stops at the largest number, since rows may come from elsewhere.
@@ -157,6 +161,11 @@ impl Ledger {
         }
     }
 
+    /// An operator has given up lost blocks, whose facts are counted as deleted already.
+    pub(super) fn count_lost(&mut self, signal: Signal, loss: &Loss) {
+        loss.facts.iter().for_each(|(tenant, facts)| self.row(tenant, signal).lost += facts);
+    }
+
     /// All blocks of a signal are these now: what is in none of them any more was left out.
     pub(super) fn recount_sealed(&mut self, signal: Signal, blocks: &OpenBlocks) {
         let mut counted: BTreeMap<String, u64> = BTreeMap::new();
@@ -176,9 +185,9 @@ impl Ledger {
     pub fn with_blocks_of(mut self, sealed: &Self) -> Self {
         for (tenant, rows) in &sealed.tenants {
             for signal in Signal::ALL {
-                let Books { sealed, folded, expired, deleted, moved, .. } = rows[at(signal)];
+                let Books { sealed, folded, expired, deleted, moved, lost, .. } = rows[at(signal)];
                 let books = self.row(tenant, signal);
-                *books = Books { sealed, folded, expired, deleted, moved, ..*books };
+                *books = Books { sealed, folded, expired, deleted, moved, lost, ..*books };
             }
         }
         self
@@ -214,6 +223,15 @@ impl Ledger {
             (books.moved, books.inherited) = (r.uvarint("moved facts")?, r.uvarint("inherited facts")?);
         }
         Ok(())
+    }
+
+    /// `lost*`, for each signal of each tenant.
+    pub(super) fn encode_lost(&self, out: &mut Vec<u8>) {
+        self.tenants.values().flatten().for_each(|books| put_uvarint(out, books.lost));
+    }
+
+    pub(super) fn decode_lost(&mut self, r: &mut Reader<'_>) -> Result<(), Error> {
+        self.tenants.values_mut().flatten().try_for_each(|books| r.uvarint("lost facts").map(|lost| books.lost = lost))
     }
 
     /// Rows of a manifest that do not balance: all that was applied up to its position must be in its blocks, or left out.
@@ -336,9 +354,11 @@ mod tests {
             }
             let mut bytes = encoded(&ledger);
             ledger.encode_split(&mut bytes);
+            ledger.encode_lost(&mut bytes);
             let mut r = Reader::new(&bytes);
             let mut decoded = Ledger::decode(&mut r).unwrap();
             decoded.decode_split(&mut r).unwrap();
+            decoded.decode_lost(&mut r).unwrap();
             prop_assert_eq!(decoded, ledger);
             prop_assert!(r.is_empty());
         }

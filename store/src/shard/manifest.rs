@@ -7,6 +7,7 @@ use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::generator::{Generator, Saved};
 use crate::level::Level;
 use crate::limits::{Cutoffs, HiddenLines, Tombstone};
+use crate::lost::Loss;
 use crate::model::Signal;
 use crate::objects::{BlockEntry, Object, Objects};
 use crate::registers::Registers;
@@ -208,6 +209,10 @@ impl Manifest {
         self.pending.iter().for_each(|compaction| compaction.encode(&mut out));
         out.push(LEDGER_TAG);
         self.ledger.encode(&mut out);
+        if self.level >= Level::FOURTH {
+            self.ledger.encode_lost(&mut out);
+            self.pending.iter().for_each(|noted| Loss::encode(noted.loss.as_ref(), &mut out));
+        }
         if self.level >= Level::SECOND {
             self.registers.encode(&mut out);
             out.extend_from_slice(self.generator.as_bytes());
@@ -280,6 +285,10 @@ impl Manifest {
             return Err(Error::Unknown { what: "ledger tag", value: u64::from(tag), at });
         }
         let mut ledger = Ledger::decode(&mut r)?;
+        if level >= Level::FOURTH {
+            ledger.decode_lost(&mut r)?;
+            pending.iter_mut().try_for_each(|noted| Loss::decode(&mut r).map(|loss| noted.loss = loss))?;
+        }
         let registers = if level >= Level::SECOND { Registers::decode(&mut r)? } else { Registers::default() };
         let generator = if level >= Level::SECOND { Saved::decode(&mut r, sums)? } else { Saved::default() };
         if level >= Level::SECOND && !r.is_empty() {
@@ -388,6 +397,7 @@ mod tests {
         m.limits.deletes = [2].into();
         m.pending = vec![Compaction {
             share: None,
+            loss: None,
             index: 6,
             request: CompactRequest { signal: Signal::Logs, window_ms: 3, inputs: vec!["a".into(), "b".into()] },
             cutoffs: Arc::new(Cutoffs::new(7, [])),
@@ -432,6 +442,20 @@ mod tests {
         assert_eq!(third[15..third.len() - 4], second[11..second.len() - 4]);
         let back = Manifest::decode(&third).unwrap();
         assert_eq!((back.level, back.ahead, back.last_seal()), (Level::THIRD, [0, 9, 7], 9));
+    }
+
+    #[test]
+    fn level_4_has_removals_lost_facts_and_losses() {
+        let mut m = Manifest::decode(&Manifest { level: Level::THIRD, ..full() }.encode()).unwrap();
+        let loss = Loss { reason: crate::lost::LossReason::Requested, facts: [("t".into(), 12)].into() };
+        m.level = Level::FOURTH;
+        m.dedup.note_removal(5, Signal::Logs, Some("t"));
+        m.ledger.count_lost(Signal::Logs, &loss);
+        m.pending[0].loss = Some(loss);
+        let kept = include_bytes!("../../tests/fixtures/level-4.manifest");
+        assert_eq!(m.encode(), kept);
+        let back = Manifest::decode(kept).unwrap();
+        assert_eq!((back.encode(), back.pending, back.ledger), (m.encode(), m.pending, m.ledger));
     }
 
     #[test]

@@ -49,6 +49,7 @@ struct Planned<'m> {
     /// Least and greatest time, in ms.
     min_ms: i64,
     max_ms: i64,
+    may_merge: bool,
 }
 
 impl BlockEntry {
@@ -123,7 +124,9 @@ pub fn plan(
         let window_ms = expired.iter().map(|entry| entry.window_ms).max().unwrap_or(0);
         return Some(request(signal, window_ms, expired.into_iter().take(CompactRequest::INPUTS_MAX)));
     }
-    let blocks = planned(manifest, signal);
+    let mut blocks = planned(manifest, signal);
+    // A lost block must not hold up the merges of the others.
+    blocks.iter_mut().for_each(|block| block.may_merge = block.may_merge && expiry_of(block.entry).is_some());
     // Before merges, because these would fold a line that was sent again into its deleted copy.
     let has_lines = |entry: &&BlockEntry| manifest.limits.lines.tombstones.iter().any(|t| entry.has_lines_of(t));
     if let Some(entry) = blocks.iter().map(|b| b.entry).filter(has_lines).find(|entry| expiry_of(entry).is_some()) {
@@ -158,7 +161,12 @@ pub fn unsettled<'m>(policy: &CompactionPolicy, manifest: &'m Manifest, now_ms: 
 fn planned(manifest: &Manifest, signal: Signal) -> Vec<Planned<'_>> {
     let of_signal = manifest.blocks.iter().filter(|entry| entry.signal == signal);
     of_signal
-        .map(|entry| Planned { entry, min_ms: ms(signal, entry.min_time), max_ms: ms(signal, entry.max_time) })
+        .map(|entry| Planned {
+            entry,
+            min_ms: ms(signal, entry.min_time),
+            max_ms: ms(signal, entry.max_time),
+            may_merge: entry.cold.is_none(),
+        })
         .collect()
 }
 
@@ -180,9 +188,7 @@ fn merges(
 ) -> impl Iterator<Item = Vec<usize>> {
     let length = i64::try_from(window_ms.max(1)).unwrap_or(i64::MAX);
     let mut windows: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
-    for (at, block) in
-        blocks.iter().enumerate().filter(|(_, b)| b.entry.cold.is_none() && b.entry.window_ms <= window_ms)
-    {
+    for (at, block) in blocks.iter().enumerate().filter(|(_, b)| b.may_merge && b.entry.window_ms <= window_ms) {
         windows.entry(block.max_ms.div_euclid(length)).or_default().push(at);
     }
     let is_over = move |window: i64| {
@@ -198,9 +204,8 @@ fn merges(
 fn early(policy: &CompactionPolicy, blocks: &[Planned<'_>], now_ms: i64) -> Option<(u64, Vec<usize>)> {
     let length = i64::try_from(*policy.windows_ms.first()?).ok()?.max(1);
     let current = now_ms.div_euclid(length);
-    let is_member = |b: &Planned<'_>| {
-        b.entry.cold.is_none() && b.entry.window_ms == 0 && b.max_ms.div_euclid(length) >= current - 1
-    };
+    let is_member =
+        |b: &Planned<'_>| b.may_merge && b.entry.window_ms == 0 && b.max_ms.div_euclid(length) >= current - 1;
     let members: Vec<usize> = (0..blocks.len()).filter(|at| is_member(&blocks[*at])).collect();
     let run = runs(policy, blocks, &members).into_iter().find(|run| run.len() >= policy.early_blocks.max(2))?;
     Some((EARLY_WINDOW_MS, run))
@@ -299,6 +304,14 @@ mod tests {
         }
         let left: Vec<(u64, i64)> = m.blocks.iter().map(|b| (b.window_ms, b.max_time / HOUR_MS)).collect();
         assert_eq!((left, steps), (vec![(24 * HOUR_MS as u64, 23), (two_hours, 25)], 14));
+    }
+
+    #[test]
+    fn blocks_are_merged_around_one_that_cannot_be_read() {
+        let m = manifest([(1, 0, 10), (1, 20, 30), (1, 40, 50)]);
+        let expiry_of = |entry: &BlockEntry| (entry.file != "001").then_some(Expiry::Kept);
+        let planned = plan(&CompactionPolicy::default(), &m, Signal::Metrics, 10 * HOUR_MS, &expiry_of);
+        assert_eq!(planned.unwrap().inputs, ["000", "002"]);
     }
 
     #[test]

@@ -7,13 +7,16 @@ use crate::entry::{Entry, EntryPart, NewDef, SealReason, Stamp};
 use crate::generator::Generator;
 use crate::level::Level;
 use crate::limits::{Cutoffs, DeleteSeries, DeleteStep, Limits, LineTombstone, LinesStep, Tombstone};
+use crate::lost::{Loss, LossReason};
+use crate::model::tenant::Companion;
 use crate::model::{Signal, Slot, Spreads};
 use crate::objects::{ObjectChange, Objects};
 use crate::part::RowsBody;
 use crate::registers::{RegisterRefusal, Registers};
 use crate::rows::{self, RowsHead, RowsView, StreamRef};
 use crate::shard::{
-    BlockEntry, Child, Compaction, DedupWindow, Ledger, LogPosition, Manifest, ManifestLimits, PartOutcome, ShardView,
+    BlockEntry, Child, CompactRequest, Compaction, DedupWindow, Ledger, LogPosition, Manifest, ManifestLimits,
+    PartOutcome, ShardView,
 };
 use crate::slots::{PastSplit, Share, Split};
 use crate::tsdb::{self, MetricsHead, MetricsView, SeriesRef};
@@ -82,7 +85,8 @@ pub struct ShardState {
 impl ShardState {
     /// An empty shard, or the shard that `manifest` and its opened blocks describe.
     pub fn new(shard: u32, config: super::ShardConfig, recovered: Option<(Manifest, super::OpenBlocks)>) -> Self {
-        let (manifest, blocks) = recovered.unwrap_or_default();
+        let (manifest, mut blocks) = recovered.unwrap_or_default();
+        blocks.describe_lost(&manifest.ledger);
         let cache = Some(config.block_cache.clone());
         let arrivals = Arc::new(rows::Arrivals::after(manifest.last_seal()));
         let mut state = Self {
@@ -187,17 +191,11 @@ impl ShardState {
             Entry::Seal { reason } => Ok(Applied::Sealed(Box::new(self.freeze(reason)))),
             Entry::SealRows(signal) => Ok(self.freeze_rows(signal)),
             Entry::Compact(request) => {
-                let cutoffs = self.limits.cutoffs(request.signal).clone();
-                let lines = self.limits.lines.to_remove(request.signal);
-                self.pending.push(Compaction {
-                    index: position.index,
-                    request,
-                    cutoffs,
-                    lines,
-                    share: self.limits.share.clone(),
-                });
+                self.note_compaction(request, None);
                 Ok(Applied::Compacting)
             }
+            Entry::GiveUp { .. } if self.level < Level::FOURTH => Ok(Applied::Limited),
+            Entry::GiveUp { request, loss } => Ok(self.give_up(request, loss)),
             Entry::Expire { signal, cutoffs } => {
                 Arc::make_mut(&mut self.limits.cutoffs[signal as usize - 1]).advance(&cutoffs);
                 self.limit_views();
@@ -205,14 +203,7 @@ impl ShardState {
             }
             Entry::Rewind { signal, now_ms, cutoffs } => Ok(self.rewind(signal, now_ms, &cutoffs)),
             Entry::Delete(delete) => Ok(self.delete(position.index, delete)),
-            Entry::Raise { level } => {
-                self.level = self.level.max(level);
-                self.metrics.raise(self.level);
-                self.logs.raise(self.level);
-                self.traces.raise(self.level);
-                self.generator.raise(self.level);
-                Ok(Applied::Limited)
-            }
+            Entry::Raise { level } => Ok(self.raise(level)),
             // A manifest of level 1 would not keep it.
             Entry::Register { .. } if self.level < Level::SECOND => Ok(Applied::Register(Err(RegisterRefusal::Level))),
             Entry::Register { change, .. }
@@ -248,8 +239,53 @@ impl ShardState {
             Arc::make_mut(&mut self.limits.cutoffs[signal as usize - 1]).rewind(now, to);
             self.limits.lines.ages.now_ms = self.limits.lines.ages.now_ms.min(now_ms);
             self.limit_views();
+            self.note_removal(signal, None);
         }
         Applied::Limited
+    }
+
+    fn raise(&mut self, level: Level) -> Applied {
+        let was_below_fourth = self.level < Level::FOURTH;
+        self.level = self.level.max(level);
+        self.metrics.raise(self.level);
+        self.logs.raise(self.level);
+        self.traces.raise(self.level);
+        self.generator.raise(self.level);
+        // The window does not know which parts the deletions of lower levels have hit.
+        if was_below_fourth && !self.limits.deletes.is_empty() {
+            Signal::ALL.into_iter().for_each(|signal| self.note_removal(signal, None));
+        }
+        Applied::Limited
+    }
+
+    /// Lets earlier parts of a tenant, or of all tenants, restore their data when they are sent again.
+    fn note_removal(&mut self, signal: Signal, tenant: Option<&str>) {
+        if self.level >= Level::FOURTH {
+            self.dedup.note_removal(self.position.index, signal, tenant);
+        }
+    }
+
+    fn note_compaction(&mut self, request: CompactRequest, loss: Option<Loss>) {
+        self.pending.push(Compaction {
+            index: self.position.index,
+            cutoffs: self.limits.cutoffs(request.signal).clone(),
+            lines: self.limits.lines.to_remove(request.signal),
+            share: self.limits.share.clone(),
+            request,
+            loss,
+        });
+    }
+
+    /// Cancels the merges that wait for lost blocks, and notes a compaction that drops these blocks.
+    fn give_up(&mut self, request: CompactRequest, loss: Loss) -> Applied {
+        let waits = |merge: &Compaction| merge.request.inputs.iter().any(|file| request.inputs.contains(file));
+        self.pending.retain(|noted| noted.loss.is_some() || !waits(noted));
+        if loss.reason == LossReason::Requested {
+            self.note_removal(request.signal, None);
+        }
+        self.note_compaction(request, Some(loss));
+        // The last manifest may be of level 3, which has no place for the count.
+        Applied::Sealed(Box::new(self.freeze(SealReason::Requested)))
     }
 
     fn change_objects(&mut self, change: ObjectChange) -> Applied {
@@ -317,8 +353,11 @@ impl ShardState {
     fn apply_part(&mut self, index: u64, part: &EntryPart<'_>) -> Result<PartOutcome, codec::Error> {
         // At level 1 manifests do not keep this time. So no replica may know it, or those that restart would judge otherwise.
         let assigned_ns = if self.level >= Level::SECOND { part.assigned_ns } else { 0 };
+        let known = self.dedup.get(index, part.digest, assigned_ns);
+        let restored_ns = known.as_ref().and_then(|_| self.dedup.time_to_restore(part));
+        let rows_ns = restored_ns.unwrap_or(part.assigned_ns);
         let is_in_blocks = index < self.ahead[part.signal as usize - 1];
-        if let Some(known) = self.dedup.get(index, part.digest, assigned_ns) {
+        if let Some(known) = known.filter(|_| restored_ns.is_none()) {
             if !is_in_blocks {
                 self.ledger.count_repeated(part.tenant, part.signal, &known);
             }
@@ -338,7 +377,7 @@ impl ShardState {
             Signal::Logs if is_in_blocks => rows_of(part)?,
             Signal::Logs => {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
-                let outcome = self.logs.append(&tenant, index, &refs, part.body, part.assigned_ns)?;
+                let outcome = self.logs.append(&tenant, index, &refs, part.body, rows_ns)?;
                 if outcome.accepted > 0 {
                     self.logs.announce(Arc::make_mut(&mut self.logs_view.arrivals));
                 }
@@ -348,14 +387,17 @@ impl ShardState {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
                 let outcome = match is_in_blocks {
                     true => rows_of(part)?,
-                    false => self.traces.append(&tenant, index, &refs, part.body, part.assigned_ns)?,
+                    false => self.traces.append(&tenant, index, &refs, part.body, rows_ns)?,
                 };
-                let streams = refs.iter().map(|stream| self.traces.stream_key(*stream));
-                self.generator.count(&tenant, streams, part.body, outcome.accepted)?;
+                // Spans that are restored were counted at their first coming.
+                if restored_ns.is_none() {
+                    let streams = refs.iter().map(|stream| self.traces.stream_key(*stream));
+                    self.generator.count(&tenant, streams, part.body, outcome.accepted)?;
+                }
                 outcome
             }
         };
-        self.dedup.insert(index, part.digest, assigned_ns, &outcome);
+        self.dedup.insert(index, part.digest, restored_ns.unwrap_or(assigned_ns), &outcome);
         if !is_in_blocks {
             self.touched.insert(part.signal);
             self.ledger.count_applied(part.tenant, part.signal, &outcome);
@@ -369,6 +411,7 @@ impl ShardState {
             return Applied::Limited;
         }
         self.generator.delete(&delete);
+        self.note_removal(Signal::Metrics, Some(&delete.tenant));
         self.limits.tombstones.push(Arc::new(Tombstone { index, delete }));
         let job = self.freeze(SealReason::Requested);
         self.limit_views();
@@ -386,7 +429,9 @@ impl ShardState {
             DeleteStep::Hide => limits.lines.tombstones.put(LineTombstone { delete, removes_at: None }),
             DeleteStep::Remove => {
                 limits.remember(id);
-                limits.lines.tombstones.put(LineTombstone { delete, removes_at: Some(index) });
+                self.note_removal(delete.signal(), Some(&delete.tenant));
+                self.note_removal(delete.signal(), Some(&Companion::Kept.of(&delete.tenant)));
+                self.limits.lines.tombstones.put(LineTombstone { delete, removes_at: Some(index) });
                 return Applied::Sealed(Box::new(self.freeze(SealReason::Requested)));
             }
             DeleteStep::Cancel => {
@@ -471,7 +516,14 @@ impl ShardState {
 
     /// A block's file is damaged and gone: what concerns it is an error from now on. Whether such a block was there.
     pub fn lose(&mut self, entry: &BlockEntry) -> bool {
-        self.replace(&super::OpenBlocks::lost(entry))
+        fn hide<B>(blocks: &mut [Arc<B>], is_it: impl Fn(&B) -> bool, lost: fn(&Arc<B>) -> B) -> bool {
+            blocks.iter_mut().find(|block| is_it(block)).map(|block| *block = Arc::new(lost(block))).is_some()
+        }
+        match entry.signal {
+            Signal::Metrics => hide(&mut self.metrics_view.blocks, |b| b.name() == entry.file, |b| b.as_lost()),
+            Signal::Logs => hide(&mut self.logs_view.blocks, |b| b.name() == entry.file, rows::Block::as_lost),
+            Signal::Traces => hide(&mut self.traces_view.blocks, |b| b.name() == entry.file, rows::Block::as_lost),
+        }
     }
 
     /// Puts the blocks, each found by its name, in the place of what readers see by that name. Whether all were there.

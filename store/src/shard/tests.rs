@@ -274,8 +274,10 @@ fn a_part_that_no_head_takes_is_refused_by_the_leader() {
 mod alone;
 mod deletion;
 mod lines;
+mod losses;
 mod offers;
 mod registers;
+mod sent_again;
 mod split;
 mod traces;
 mod versions;

@@ -31,6 +31,7 @@ use roaring::RoaringBitmap;
 
 use crate::codec;
 use crate::limits::{DeleteSeries, Limits};
+use crate::lost::{Contents, Holding};
 use crate::model::{Slot, slot_of_key};
 use crate::read_at::{DamageKind, ReadAt, ReadError, may_wait};
 use format::{Extent, HEADER_LEN, MAGIC, ROLLUPS_VERSION, TAIL_LEN, TenantEntry, VERSION, decode_footer};
@@ -64,8 +65,8 @@ pub struct Block {
     summary: BlockSummary,
     /// Log index of the entry that made it: a deletion at this index or behind it concerns its samples.
     made_at: u64,
-    /// Whether the file is gone: then everything but the summary is an [`Error::Lost`].
-    lost: bool,
+    /// The contents of a block whose file is gone. Reads of them are an [`Error::Lost`].
+    lost: Option<Contents>,
 }
 
 impl Drop for Block {
@@ -93,7 +94,7 @@ impl Block {
         let summary = summary_of(&entries, file.len());
         let tenants = entries.into_iter().map(|entry| (Arc::from(entry.tenant.as_str()), entry)).collect();
         let cache_id = BlockCache::register();
-        Ok(Self { name: name.to_owned(), file, cache, cache_id, version, tenants, summary, made_at: 0, lost: false })
+        Ok(Self { name: name.to_owned(), file, cache, cache_id, version, tenants, summary, made_at: 0, lost: None })
     }
 
     /// A place holder for a block whose file is damaged: reads that it concerns fail with [`Error::Lost`].
@@ -110,8 +111,28 @@ impl Block {
             tenants: Vec::new(),
             summary,
             made_at: 0,
-            lost: true,
+            lost: Some(Contents::default()),
         }
+    }
+
+    /// A place holder that knows the contents of this block.
+    pub(crate) fn as_lost(&self) -> Self {
+        Self::lost(&self.name, self.summary).holding(self.contents())
+    }
+
+    /// Tells a place holder its contents.
+    pub(crate) fn holding(mut self, contents: Contents) -> Self {
+        self.lost = Some(contents);
+        self
+    }
+
+    pub(crate) fn contents(&self) -> Contents {
+        let holding = |(_, entry): &(_, TenantEntry)| Holding {
+            tenant: entry.tenant.as_str().into(),
+            facts: Some(entry.facts),
+            times: if entry.facts > 0 { (entry.min_ms, entry.max_ms) } else { (i64::MAX, i64::MIN) },
+        };
+        self.lost.clone().unwrap_or_else(|| Contents(Some(self.tenants.iter().map(holding).collect())))
     }
 
     /// The same, made by the entry at this log index.
@@ -151,7 +172,7 @@ impl Block {
 
     /// Whether this is a place holder.
     pub fn is_lost(&self) -> bool {
-        self.lost
+        self.lost.is_some()
     }
 
     /// The name it was opened by.
@@ -187,7 +208,9 @@ impl Block {
     /// Tenants with the least and greatest time of their samples, as the footer says; none for those without samples.
     pub fn tenant_times(&self) -> impl Iterator<Item = (&str, i64, i64)> {
         let with_facts = self.tenants.iter().filter(|(_, entry)| entry.facts > 0);
-        with_facts.map(|(tenant, entry)| (&**tenant, entry.min_ms, entry.max_ms))
+        with_facts
+            .map(|(tenant, entry)| (&**tenant, entry.min_ms, entry.max_ms))
+            .chain(self.lost.iter().flat_map(Contents::times))
     }
 
     /// Samples, series, least and greatest time in ms of a tenant, as the footer says; none without samples of it.
@@ -235,9 +258,14 @@ impl Block {
         self.summary.min_time <= max_ms && self.summary.max_time >= min_ms
     }
 
+    /// Whether a reader of the tenant's samples in a range must look at the block.
+    pub(super) fn concerns(&self, tenant: &str, range_ms: (i64, i64)) -> bool {
+        self.overlaps(range_ms.0, range_ms.1) && self.lost.as_ref().is_none_or(|lost| lost.may_have(tenant, range_ms))
+    }
+
     /// The tenant's section, if it has one.
     pub(super) fn tenant(self: &Arc<Self>, tenant: &str) -> Result<Option<TenantIndex>> {
-        if self.lost {
+        if self.lost.as_ref().is_some_and(|lost| lost.may_have(tenant, (i64::MIN, i64::MAX))) {
             return Err(Error::Lost { block: self.name.clone() });
         }
         self.section_of(tenant).map(|section| TenantIndex::load(self, &self.tenants[section].1)).transpose()

@@ -200,6 +200,7 @@ fn count_once(sum: &mut Books, shares: bool) {
         let taken = twice.min(*count);
         (*count, twice) = (*count - taken, twice - taken);
     }
+    sum.lost = sum.lost.min(sum.deleted);
 }
 
 fn recounted(recounts: &[&Recount]) -> ByTenant<Recounted> {

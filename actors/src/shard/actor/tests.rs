@@ -3,14 +3,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use trine_raft::{GroupStatus, NodeId, ReplicaId};
-use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_raise, encode_seal};
+use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_expire, encode_raise, encode_seal};
+use trine_store::limits::Cutoffs;
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartRef, RowsPartBuilder};
-use trine_store::shard::{CompactRequest, ProposerTable, ShardConfig, read_manifest};
+use trine_store::shard::{BLOCKS_DIR, CompactRequest, ProposerTable, ShardConfig, read_manifest, write_manifest};
 
 use super::*;
 use crate::shard::Awaited;
 use crate::shard::leader_blocks::tests::follower;
+use crate::shard::repair::Lose;
 use crate::shard::strays::RemoveStrays;
 
 #[derive(Message)]
@@ -37,7 +39,7 @@ struct Driven {
 impl Driven {
     fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let Recovered { mut state, manifest, damaged } = recover(0, dir.path(), ShardConfig::default()).unwrap();
+        let Recovered { mut state, manifest, damaged } = recover(0, dir.path(), ShardConfig::default(), 0).unwrap();
         let files = Arc::new(Semaphore::new(1));
         let leader_blocks = follower(dir.path(), Arc::default());
         let parts = ActorParts {
@@ -116,6 +118,46 @@ fn a_merged_block_waits_for_the_end_of_an_install() {
         drop(installing);
         shard.until("the block is put in", |actor| actor.state.pending().is_empty()).await;
         assert_eq!(shard.on_disk().blocks.len(), 1);
+    });
+}
+
+#[test]
+fn a_start_keeps_strays_that_may_be_the_last_copy() {
+    actix::System::new().block_on(async {
+        let mut shard = Driven::start();
+        let mut manifests = Vec::new();
+        for _ in 0..2 {
+            shard.seal_line().await;
+            WhenQuiet::wait(&shard.addr).await.unwrap();
+            manifests.push(shard.on_disk());
+        }
+        let dir = shard.dir.path();
+        let [named, stray] = [0, 1].map(|at| dir.join(BLOCKS_DIR).join(&manifests[1].blocks[at].file));
+        let stays = |log_first| recover(0, dir, ShardConfig::default(), log_first).map(|_| stray.exists()).unwrap();
+        write_manifest(dir, &manifests[0]).unwrap();
+        assert!(stays(manifests[1].position.index + 1), "the log has dropped its entries");
+        std::fs::rename(&named, dir.join("away")).unwrap();
+        assert!(stays(0), "a block is missing");
+        std::fs::rename(dir.join("away"), &named).unwrap();
+        assert!(!stays(manifests[0].position.index + 1));
+    });
+}
+
+#[test]
+fn a_replica_drops_an_expired_block_that_only_it_has_lost() {
+    actix::System::new().block_on(async {
+        let mut shard = Driven::start();
+        shard.seal_line().await;
+        WhenQuiet::wait(&shard.addr).await.unwrap();
+        let file = shard.on_disk().blocks.remove(0).file;
+        std::fs::remove_file(shard.dir.path().join(BLOCKS_DIR).join(&file)).unwrap();
+        let damage = recover(0, shard.dir.path(), ShardConfig::default(), 0).unwrap().damaged.remove(0);
+        assert!(shard.addr.send(Lose { damage }).await.unwrap());
+        shard.apply(encode_expire(Signal::Logs, &Cutoffs::new(100, []))).await;
+        shard.apply(encode_compact(&CompactRequest { signal: Signal::Logs, window_ms: 0, inputs: vec![file] })).await;
+        shard.until("the block is gone", |actor| actor.observed.lost.load().is_empty()).await;
+        let Manifest { blocks, ledger, .. } = shard.on_disk();
+        assert_eq!((blocks.len(), ledger.get("t", Signal::Logs).expired, ledger.imbalances().len()), (0, 1, 0));
     });
 }
 

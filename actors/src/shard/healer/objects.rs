@@ -12,7 +12,7 @@ use trine_store::shard::{BlockDamage, BlockEntry};
 use super::{COPIES_DIR, Healer, RETRY};
 use crate::backup::{BackupError, Directory, Meter};
 use crate::error::chain;
-use crate::host::healing::Found;
+use crate::host::healing::{Found, State};
 use crate::shard::repair::Lose;
 
 /// A damaged object is read again at this rate, because an operator may put it back.
@@ -45,14 +45,19 @@ impl Healer {
                 self.damaged_objects.lock().remove(&entry.file);
                 None
             }
-            Err(error @ BackupError::Damaged { .. }) => Some(BlockDamage {
-                file: entry.file.clone(),
-                offset: 0,
-                section: "object".into(),
-                kind: DamageKind::Unreadable,
-                reason: error.to_string(),
-            }),
+            Err(error @ BackupError::Damaged { .. }) => Some(damage_of(entry, &error)),
             Err(_) => None,
+        }
+    }
+
+    /// Settles the open record of a block that readers see. A start opens only the outline, and so forgets a loss.
+    pub(super) async fn review_object(&self, entry: &BlockEntry) {
+        let Some(object) = &entry.cold else { return };
+        match self.with_object(object, |directory, object| directory.check_object(object, &Meter::new(0))).await {
+            Ok(()) => self.record(&entry.file, State::Healed, format!("{} is sound", object.path())).await,
+            Err(error @ BackupError::Damaged { .. }) => self.lose_object(entry, damage_of(entry, &error)).await,
+            // An outage is no damage.
+            Err(_) => {}
         }
     }
 
@@ -116,5 +121,15 @@ impl Healer {
             self.handle.observed().set_suspect(&object.path(), true);
         }
         outcome
+    }
+}
+
+fn damage_of(entry: &BlockEntry, error: &BackupError) -> BlockDamage {
+    BlockDamage {
+        file: entry.file.clone(),
+        offset: 0,
+        section: "object".into(),
+        kind: DamageKind::Unreadable,
+        reason: error.to_string(),
     }
 }

@@ -1,10 +1,13 @@
 //! `GET /admin/v1/healing`: what all nodes found damaged, and what the metadata says is being replaced.
 use async_trait::async_trait;
 use trine_actors::cluster::NodeView;
+use trine_actors::cluster::blocks::{GiveUpError, LostBlock};
 use trine_actors::meta::{LeavingReplica, META_SHARD, MetaState};
 use trine_actors::rpc::proto::HealingRecord;
 use trine_api::admin::healing::HealingAdmin;
-use trine_protocol::admin::{AdminHealing, AdminHealingRecord, AdminReplacement};
+use trine_api::backend::NotChanged;
+use trine_protocol::admin::{AdminHealing, AdminHealingRecord, AdminLostBlock, AdminLostBlocks, AdminReplacement};
+use trine_store::error_chain;
 
 use super::replicas_of;
 use crate::backend::ClusterBackend;
@@ -30,6 +33,30 @@ impl HealingAdmin for ClusterBackend {
         }
         view.records.sort_by(|a, b| (b.found_ms, &b.node, b.id).cmp(&(a.found_ms, &a.node, a.id)));
         view
+    }
+
+    async fn give_up(&self, shard: Option<u32>, is_confirmed: bool) -> Result<AdminLostBlocks, NotChanged> {
+        let blocks = self.cluster.give_up_blocks(shard, is_confirmed).await.map_err(|error| match error {
+            GiveUpError::Level => NotChanged::Conflict(error.to_string()),
+            GiveUpError::UnknownShard { .. } => NotChanged::Unknown(error.to_string()),
+            GiveUpError::NoLeader { .. } | GiveUpError::Shard { .. } => NotChanged::Unavailable(error_chain(&error)),
+        })?;
+        Ok(AdminLostBlocks { blocks: blocks.into_iter().map(lost_block).collect() })
+    }
+}
+
+fn lost_block(block: LostBlock) -> AdminLostBlock {
+    let LostBlock { shard, file, signal, facts: items, times_ms: (start_ms, end_ms), tenants, .. } = block;
+    AdminLostBlock {
+        shard,
+        file,
+        signal,
+        items,
+        start_ms,
+        end_ms,
+        tenants,
+        may_heal: !block.is_hopeless,
+        given_up: block.is_given_up,
     }
 }
 

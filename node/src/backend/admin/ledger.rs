@@ -58,7 +58,7 @@ fn signal(number: u32) -> String {
 
 fn facts(tenant: String, signal: &str, sums: FactSums) -> AdminLedgerRow {
     let FactSums { intake, books, in_heads, recounted } = sums;
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, .. } = books;
+    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, lost, .. } = books;
     AdminLedgerRow {
         tenant,
         signal: signal.to_owned(),
@@ -78,6 +78,7 @@ fn facts(tenant: String, signal: &str, sums: FactSums) -> AdminLedgerRow {
         folded,
         expired,
         deleted,
+        lost,
         readable: recounted.map(|r| r.readable),
         shadowed: recounted.map(|r| r.shadowed),
     }
@@ -124,7 +125,7 @@ fn books(node: String, replica: ReplicaBooks) -> AdminBooks {
 }
 
 fn books_row(row: BooksRow) -> AdminBooksRow {
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited } =
+    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, lost } =
         (&row).into();
     let (tenant, signal) = (row.tenant, signal(row.signal));
     AdminBooksRow {
@@ -139,6 +140,7 @@ fn books_row(row: BooksRow) -> AdminBooksRow {
         deleted,
         moved,
         inherited,
+        lost,
     }
 }
 

@@ -21,7 +21,7 @@ impl LineTest for Begins {
     }
 }
 
-fn config() -> ShardConfig {
+pub(super) fn config() -> ShardConfig {
     ShardConfig { line_tests: |query| Ok(Box::new(Begins(query.to_owned()))), ..ShardConfig::default() }
 }
 
@@ -68,7 +68,7 @@ impl Driven {
         write(&mut self.state, self.index, &mut ProposerTable::new(self.index), part);
     }
 
-    fn step(&mut self, step: DeleteStep, id: u64, query: &str) {
+    pub(super) fn step(&mut self, step: DeleteStep, id: u64, query: &str) {
         let delete =
             DeleteLines { id, tenant: TENANT.into(), query: query.into(), min_ns: 10_000_000, max_ns: 20_000_000 };
         self.apply(&encode_delete_lines(&LinesStep { step, delete }));
@@ -99,7 +99,7 @@ impl Driven {
         self.state = ShardState::new(manifest.shard, config(), Some((manifest, blocks)));
     }
 
-    fn stored(&mut self) -> Vec<String> {
+    pub(super) fn stored(&mut self) -> Vec<String> {
         let mut scan = self.state.view().logs.scan(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap();
         let mut lines = Vec::new();
         while let Some(batch) = scan.next_batch().unwrap() {

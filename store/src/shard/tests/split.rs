@@ -8,7 +8,7 @@ use crate::memory::Account;
 use crate::model::{SLOTS, Scope, Spread, Spreads, Value, intrinsic};
 use crate::slots::{SlotRange, Split};
 
-const SPLIT: Split = Split { child: 9, before: SlotRange { first: 0, end: SLOTS }, at: SLOTS / 2 };
+pub(super) const SPLIT: Split = Split { child: 9, before: SlotRange { first: 0, end: SLOTS }, at: SLOTS / 2 };
 const COUNT: u32 = 64;
 
 fn key(number: u32) -> (u64, Labels) {
@@ -17,7 +17,7 @@ fn key(number: u32) -> (u64, Labels) {
 }
 
 /// One stream has a line in many slots.
-fn spreads() -> Spreads {
+pub(super) fn spreads() -> Spreads {
     Spreads::new(vec![Spread { hash: key(0).0, from_ns: 0, slots: 16 }], i64::MAX)
 }
 

@@ -15,7 +15,7 @@ fn shard() -> Driven {
 }
 
 /// One span of the trace `[trace; 16]`. The word is its service, and name and value of an attribute.
-fn span(tenant: &str, trace: u8, time_ns: i64, word: &str) -> Vec<u8> {
+pub(super) fn span(tenant: &str, trace: u8, time_ns: i64, word: &str) -> Vec<u8> {
     let key = AttrsBuilder::default().push_str(Scope::Resource, "service.name", word).build();
     let mut part = RowsPartBuilder::new(Signal::Traces, tenant);
     let stream = part.stream(key_hash(tenant, key.as_bytes()), key.as_bytes());

@@ -108,7 +108,7 @@ fn section(
     let cutoff_ms = limits.cutoffs.of(&tenant);
     let mut kept: Vec<(&Arc<Block>, &TenantEntry)> = Vec::new();
     for block in blocks {
-        if block.lost {
+        if block.is_lost() {
             return Err(io::Error::other(format!("metrics block {} is in quarantine", block.name)));
         }
         let Some((_, entry)) = block.tenants.iter().find(|(name, _)| *name == tenant) else { continue };

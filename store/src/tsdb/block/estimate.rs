@@ -13,7 +13,7 @@ use crate::tsdb::estimate::{Estimate, INDEX_EFFORT, Probe, common_max};
 impl Block {
     /// Adds this block to an estimate.
     pub(in crate::tsdb) fn estimate(&self, tenant: &str, probe: &Probe, sum: &mut Estimate) {
-        if self.lost {
+        if self.is_lost() {
             // The query must meet the block, to report the gap.
             sum.series += 1;
             sum.blocks += 1;

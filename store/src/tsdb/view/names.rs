@@ -102,7 +102,8 @@ impl MetricsView {
         texts: &mut TextSet,
     ) -> Result<()> {
         let (min_ms, max_ms) = presence.range();
-        for (at, block) in self.blocks.iter().enumerate().filter(|(_, block)| block.overlaps(min_ms, max_ms)) {
+        for (at, block) in self.blocks.iter().enumerate().filter(|(_, block)| block.concerns(tenant, (min_ms, max_ms)))
+        {
             let Some(source) = BlockSource::select(block, tenant, &self.limits)? else { continue };
             // Most blocks, also of other shards, have the same values of a label.
             let digest = match wanted {

@@ -63,7 +63,7 @@ impl<'a> Selection<'a> {
         let mut held = memory.open();
         let mut blocks = Vec::new();
         let selector = LazyCell::new(|| SelectorKey::new(matchers.iter().map(|m| (&*m.name, m.op as u32, &*m.value))));
-        for block in view.blocks.iter().filter(|block| block.overlaps(range.0, range.1)) {
+        for block in view.blocks.iter().filter(|block| block.concerns(tenant, range)) {
             let ids = block.select(tenant, matchers, LazyCell::force(&selector).as_ref())?;
             if !ids.is_empty() {
                 held.add(ids.serialized_size() as u64)?;
