@@ -129,6 +129,9 @@ pub struct ListedDeletion {
     pub query_hash: Option<String>,
     /// Amount of a request for traces.
     pub amount: Option<Amount>,
+    /// Ids of the traces that the request still hides, with the spans that arrive for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hidden_trace_ids: Vec<String>,
     /// Nodes that have not erased their copies yet.
     pub waits_for: Vec<String>,
 }

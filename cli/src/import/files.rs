@@ -4,12 +4,14 @@
 //! anything is written. The second pass sends.
 use trine_protocol::text::columns::listed;
 
+use super::deleted::OpenDeletions;
 use super::input::{self, Input};
 use super::intake::{Intake, Pass};
 use super::kind::Kind;
 use super::retention::Retention;
 use super::sender::Sender;
-use super::tally::{Place, Position, Seen};
+use super::shadowed::StoredSamples;
+use super::tally::{Place, Position, Seen, Signal};
 use super::upload::Upload;
 use super::{ImportFlags, block, logs, openmetrics, traces};
 use crate::client::connection::note_tenant_of_environment;
@@ -43,7 +45,12 @@ pub(super) fn run(flags: &ImportFlags, range: Range, now_ms: i64) -> Result<(), 
         }
     };
     let (first, mut from) = (position.input, position.place);
-    let mut intake = Intake::new(Pass::Send(Box::new(Upload::new(sender, retention, checkpoint))), &inputs, position);
+    let deletions = OpenDeletions::ask(&sender, &signals)?;
+    let stored = signals.contains(&Signal::Metrics).then(|| StoredSamples::new(flags, &sender)).transpose()?;
+    let mut upload = Upload::new(sender, retention, checkpoint);
+    upload.deletions = deletions;
+    upload.stored = stored;
+    let mut intake = Intake::new(Pass::Send(Box::new(upload)), &inputs, position);
     for (number, input) in inputs.iter().enumerate().skip(first) {
         read(number, input, std::mem::take(&mut from), &mut intake)?;
     }

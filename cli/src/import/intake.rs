@@ -160,6 +160,7 @@ impl Intake {
         metadata: &BTreeMap<String, String>,
     ) {
         if let (true, Pass::Send(upload)) = (self.admit(Signal::Logs, time_ns / NS_PER_MS as i64), &mut self.pass) {
+            upload.hidden += u64::from(upload.deletions.hide_line(labels, (time_ns, line, metadata)));
             upload.lines.add(labels, (time_ns, line, metadata));
         }
     }
@@ -188,6 +189,8 @@ impl Intake {
         }
         group.scope_spans.retain(|scope| !scope.spans.is_empty());
         if let (false, Pass::Send(upload)) = (group.scope_spans.is_empty(), &mut self.pass) {
+            let spans = group.scope_spans.iter().flat_map(|scope| &scope.spans);
+            upload.hidden += spans.filter(|span| upload.deletions.hide_trace(&span.trace_id)).count() as u64;
             upload.spans.add(&group);
         }
     }
@@ -341,10 +344,21 @@ impl Intake {
         let refused = step(upload, signal, &self.bar)?;
         let tally = &mut self.position.tally;
         tally.exemplars -= refused.exemplars;
+        tally.facts[signal as usize] = tally.facts[signal as usize].saturating_sub(refused.facts + refused.hidden);
+        if refused.hidden > 0 {
+            let reason = match signal {
+                Signal::Metrics => {
+                    "whose time has another value already; remove the old ones with `trine delete metrics`, and import again"
+                }
+                Signal::Logs | Signal::Traces => {
+                    "that an open deletion hides; import again once `trine delete list` shows it as removed"
+                }
+            };
+            tally.miss(refused.hidden, &format!("{} {reason}", signal.unit()));
+        }
         if refused.facts == 0 {
             return Ok(());
         }
-        tally.facts[signal as usize] = tally.facts[signal as usize].saturating_sub(refused.facts);
         tally.miss(
             refused.facts,
             &format!("{} that the cluster refused; `trine admin ledger` has its reasons", signal.unit()),

@@ -73,6 +73,11 @@ impl Sender {
         self.runtime.block_on(self.client.get(path, &[]))
     }
 
+    /// Runs another request to its end.
+    pub(super) fn wait_for<T>(&self, request: impl Future<Output = T>) -> T {
+        self.runtime.block_on(request)
+    }
+
     pub(super) fn request_facts(&self) -> u64 {
         self.pace.request_facts()
     }

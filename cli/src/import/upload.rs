@@ -7,8 +7,10 @@ use prost::Message;
 use reqwest::StatusCode;
 use trine_store::codec::put_uvarint;
 
+use super::deleted::OpenDeletions;
 use super::retention::Retention;
 use super::sender::{Reply, Request, Sender, Sent};
+use super::shadowed::StoredSamples;
 use super::tally::Signal;
 use crate::error::Error;
 use crate::moment::now_ms;
@@ -26,9 +28,14 @@ pub(super) struct Upload {
     pub(super) lines: LineBatch,
     pub(super) spans: SpanBatch,
     pub(super) checkpoint: Checkpoint,
+    pub(super) deletions: OpenDeletions,
+    /// `None` if samples are not compared with the stored ones.
+    pub(super) stored: Option<StoredSamples>,
+    /// Facts of the next request that no query will show.
+    pub(super) hidden: u64,
     sender: Sender,
-    /// The request whose answer is not counted yet, and the number of its exemplars.
-    sent: Option<(Sent, u64)>,
+    /// The request whose answer is not counted yet, and the numbers of its exemplars and of its hidden facts.
+    sent: Option<(Sent, u64, u64)>,
     retention: Retention,
     /// By signal: older facts would expire before they arrive.
     horizons_ms: [i64; 3],
@@ -39,6 +46,8 @@ pub(super) struct Upload {
 pub(super) struct Refused {
     pub(super) facts: u64,
     pub(super) exemplars: u64,
+    /// Further facts, which it has acknowledged and does not show.
+    pub(super) hidden: u64,
     /// The cluster's words.
     pub(super) text: String,
 }
@@ -47,7 +56,19 @@ impl Upload {
     pub(super) fn new(sender: Sender, retention: Retention, checkpoint: Checkpoint) -> Self {
         let horizons_ms = retention.horizons_ms(now_ms());
         let (samples, lines, spans) = Default::default();
-        Self { samples, lines, spans, checkpoint, sender, sent: None, retention, horizons_ms }
+        Self {
+            samples,
+            lines,
+            spans,
+            checkpoint,
+            deletions: OpenDeletions::default(),
+            stored: None,
+            hidden: 0,
+            sender,
+            sent: None,
+            retention,
+            horizons_ms,
+        }
     }
 
     pub(super) fn has_expired(&self, signal: Signal, time_ms: i64) -> bool {
@@ -70,14 +91,23 @@ impl Upload {
         let exemplars = self.samples.counts().exemplars;
         let next = self.take_request(signal)?;
         let refused = self.finish(signal, bar)?;
-        self.sent = next.map(|request| (self.sender.start(request), exemplars));
+        if let (Signal::Metrics, Some(request), Some(stored)) = (signal, &next, &self.stored) {
+            match self.sender.wait_for(stored.shadowed(&request.body)) {
+                Ok(count) => self.hidden = count,
+                Err(failure) => {
+                    self.stored = None;
+                    bar.note(format_args!("warning: samples whose time has another value already will not be counted as missing: {failure}"))?;
+                }
+            }
+        }
+        self.sent = next.map(|request| (self.sender.start(request), exemplars, std::mem::take(&mut self.hidden)));
         Ok(refused)
     }
 
     /// Waits for the outcome of the last request.
     pub(super) fn finish(&mut self, signal: Signal, bar: &Bar) -> Result<Refused, Error> {
         let mut refused = Refused::default();
-        if let Some((sent, exemplars)) = self.sent.take() {
+        if let Some((sent, exemplars, hidden)) = self.sent.take() {
             let facts = sent.request.facts;
             let reply = self.sender.finish(sent, bar)?;
             match signal {
@@ -89,6 +119,8 @@ impl Upload {
                 }
                 Signal::Traces => refused = refused_spans(&reply, facts),
             }
+            // The cluster refuses another value for the newest sample of a series, which must not count twice.
+            refused.hidden = hidden.saturating_sub(refused.facts);
         }
         self.horizons_ms = self.retention.horizons_ms(now_ms());
         Ok(refused)
@@ -125,7 +157,7 @@ fn refused_samples(reply: &Reply, sent: Counts) -> Refused {
     // With 202 the cluster drops the samples of a replica that is not elected, and counts them as written all the same.
     let written = Counts::written(&reply.headers).filter(|_| reply.status != StatusCode::ACCEPTED).unwrap_or_default();
     let facts = sent.samples.saturating_sub(written.samples);
-    Refused { facts, exemplars: sent.exemplars.saturating_sub(written.exemplars), text: reply.text() }
+    Refused { facts, exemplars: sent.exemplars.saturating_sub(written.exemplars), hidden: 0, text: reply.text() }
 }
 
 /// The count in the last line of a refusal, such as `2 of 7 entries rejected`. Loki's protocol has no other place for it.
@@ -136,11 +168,16 @@ fn refused_lines(body: &[u8]) -> Option<u64> {
 
 fn refused_spans(reply: &Reply, sent: u64) -> Refused {
     if !reply.status.is_success() {
-        return Refused { facts: sent, exemplars: 0, text: reply.text() };
+        return Refused { facts: sent, exemplars: 0, hidden: 0, text: reply.text() };
     }
     let answer = ExportTraceServiceResponse::decode(reply.body.clone()).unwrap_or_default();
     let partial = answer.partial_success.unwrap_or_default();
-    Refused { facts: partial.rejected_spans.unsigned_abs().min(sent), exemplars: 0, text: partial.error_message }
+    Refused {
+        facts: partial.rejected_spans.unsigned_abs().min(sent),
+        exemplars: 0,
+        hidden: 0,
+        text: partial.error_message,
+    }
 }
 
 /// Lines of a push.

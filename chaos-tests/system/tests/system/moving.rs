@@ -6,7 +6,7 @@ pub(crate) mod blocks;
 pub(crate) mod data;
 pub(crate) mod gate;
 mod peers;
-mod refusals;
+pub(crate) mod refusals;
 mod round_trip;
 
 use std::path::Path;

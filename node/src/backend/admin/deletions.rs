@@ -126,7 +126,11 @@ fn listed(request: &LineDelete, waits_for: Vec<String>) -> ListedDeletion {
         LineDeleteState::Cancelled => "cancelling",
     };
     let traces = request.traces();
+    let hides =
+        matches!(request.state, LineDeleteState::Hiding | LineDeleteState::Hidden | LineDeleteState::Removing { .. });
+    let hidden = traces.iter().filter(|_| hides).flat_map(|traces| &traces.ids);
     ListedDeletion {
+        hidden_trace_ids: hidden.map(|id| format!("{:032x}", u128::from_be_bytes(*id))).collect(),
         id: id_text(request.id),
         signal: request.signal().as_str().to_owned(),
         state: state.to_owned(),

@@ -3,6 +3,7 @@ use std::path::Path;
 
 use prost::Message;
 use serde_json::json;
+use trine_protocol::deletions::DeletionList;
 use trine_test_kit::{Cluster, Http, binary, now_ms, until};
 
 use super::data::{self, HOUR_MS};
@@ -17,7 +18,7 @@ fn log_line(time_ms: i64, line: &str) -> String {
 }
 
 /// Writes a file of each signal into a new directory, with a sample, a line and a trace at each of the times.
-fn write_files(dir: &Path, times_ms: &[i64]) {
+pub(crate) fn write_files(dir: &Path, times_ms: &[i64]) {
     std::fs::create_dir(dir).unwrap();
     let samples: String = times_ms.iter().map(|time_ms| format!("up 1 {}\n", time_ms / 1000)).collect();
     std::fs::write(dir.join("a.om"), samples + "# EOF\n").unwrap();
@@ -137,4 +138,56 @@ async fn both_commands_work_at_level_1() {
     run(trine(dir, &format!("{export} --tenant first --to {url} --to-header X-Scope-OrgID:second")), 0).await;
     run(trine(dir, &format!("{export} --tenant second --output out")), 0).await;
     assert_has(&run(trine(dir, "import out --dry-run"), 0).await, &[&format!("would import {counts}")]);
+}
+
+#[tokio::test]
+async fn hidden_data_counts_as_missing_and_comes_back_after_its_deletion() {
+    let mut node = Cluster::three(&["cluster.shards=2", "metrics.admin_api=true"]).await;
+    let (dir, url) = (node.dir().to_owned(), node.url.clone());
+    let command = async |words: &str, status| run(trine(&dir, &format!("{words} --url {url}")), status).await;
+    let times_ms = [3, 2, 1].map(|hours| now_ms() - hours * HOUR_MS);
+    let queries = ["metrics up", "logs {service_name=`shop`}", "traces {}"];
+    let whole = "imported 3 samples, 0 exemplars, 3 lines and 45 spans\n";
+    write_files(&dir.join("data"), &times_ms);
+    assert_eq!(command("import data", 0).await, whole);
+
+    // The old values stay, whether they are in a head or in a block.
+    let samples = std::fs::read_to_string(dir.join("data/a.om")).unwrap();
+    std::fs::write(dir.join("corrected.om"), samples.replacen("up 1 ", "up 2 ", 2)).unwrap();
+    for _ in 0..2 {
+        assert_has(&command("import corrected.om", 1).await, &["imported 1 sample,", "missing: 2 samples whose time"]);
+        node.flush().await;
+    }
+
+    for query in queries {
+        command(&format!("delete {query}"), 0).await;
+    }
+    assert_has(
+        &command("import data", 1).await,
+        &["3 samples, 0 exemplars, 0 lines and 0 spans", "3 lines that an open deletion", "45 spans that an open"],
+    );
+    let list =
+        async || serde_json::from_str::<DeletionList>(&command("delete list --json", 0).await).unwrap().deletions;
+    for open in list().await {
+        command(&format!("delete cancel {}", open.id), 0).await;
+    }
+
+    // Only the oldest item of each signal goes, so the others must not be doubled.
+    command("admin settings set retention.delay=0s logs.delete_request_cancel_period=0s", 0).await;
+    for query in queries {
+        command(&format!("delete {query} --end -150m"), 0).await;
+    }
+    until("the removals", PATIENCE, || async {
+        let all = list().await;
+        all.iter().all(|one| ["erasing", "removed"].contains(&&*one.state)).then_some(()).ok_or(format!("{all:?}"))
+    })
+    .await;
+    node.restart(1).await;
+    assert_eq!(command("import data", 0).await, whole);
+    let count = node.http.json("/api/v1/query", &[("query", "sum_over_time(up[1d])")]).await;
+    assert_eq!(count["data"]["result"][0]["value"][1], "3");
+    for (query, amount) in queries[1..].iter().zip(["3 log lines", "3 traces with 45 spans"]) {
+        assert_has(&command(&format!("delete {query} --dry-run"), 0).await, &[amount]);
+    }
+    command("admin ledger --verify", 0).await;
 }
