@@ -1,6 +1,7 @@
 //! Clusters whose blocks are all cold: their answers, their upkeep, and their rebuilding from the bucket alone.
 
 mod faults;
+mod losses;
 
 use std::path::PathBuf;
 
