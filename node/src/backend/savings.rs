@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use trine_actors::{Refusal, meta};
 use trine_api::backend::{NotChanged, SavingsRules};
 use trine_query::keep::{Copied, Progress};
-use trine_query::savings::{Change, DropRule, KeepRule, Savings};
+use trine_query::savings::{Change, Savings};
 use trine_query::scatter::QueryContext;
 
-use super::{ClusterBackend, chains};
+use super::ClusterBackend;
 use crate::error::chain;
 
 #[async_trait]
@@ -36,11 +36,6 @@ impl SavingsRules for ClusterBackend {
     async fn change(&self, tenant: &str, change: Change) -> Result<bool, NotChanged> {
         // A rule that is wrong in itself does not reach the metadata's log.
         Savings::default().apply(change.clone(), 0)?;
-        if let Change::AddDrop(DropRule { selector: query, .. }) | Change::AddKeep(KeepRule { logs: Some(query), .. }) =
-            &change
-        {
-            self.check_chains(query).map_err(chains::invalid)?;
-        }
         self.cluster.change_savings(tenant, change).await.map_err(|error| match error {
             meta::Error::Refused(
                 Refusal::NeedsLevel { .. } | Refusal::SavingsRule { .. } | Refusal::SavingsFull { .. },

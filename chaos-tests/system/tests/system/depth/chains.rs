@@ -1,6 +1,6 @@
 //! Generated lists in LogQL, also beside release 0.3.0, which aborts on them.
 use serde_json::json;
-use trine_query::depth::OLD_DEPTH_MAX;
+use trine_query::depth::{OLD_FILTERS_MAX, OLD_OPERATORS_MAX};
 use trine_test_kit::{Cluster, binary, now_ms, now_ns, until};
 
 use super::grammars::repeat;
@@ -18,27 +18,21 @@ async fn value(tenant: &Tenant, query: &str) -> serde_json::Value {
     serde_json::from_str::<serde_json::Value>(&answer).unwrap()["data"]["result"][0]["value"][1].take()
 }
 
-/// Sends a chain of `count` operators to each route that gives its text to other nodes.
-async fn store_everywhere(tenant: &Tenant, count: usize) -> Vec<Answer> {
-    let lines = repeat(r#"{a="b"}|n>1«,n>1»"#, count);
-    let sum = repeat("vector(1)«+1»", count);
+/// Sends the longest safe chain and `more` operators to each route that gives its text to other nodes.
+async fn store_everywhere(tenant: &Tenant, more: usize) -> Vec<Answer> {
+    let lines = repeat(r#"{a="b"}|n>1«,n>1»"#, OLD_FILTERS_MAX + more);
+    let sum = repeat("vector(1)«+1»", OLD_OPERATORS_MAX + more);
     let inner = format!("m{{__logql__=`on(a) {sum}`}}");
-    let annotated = json!([{"alert": "A", "expr": "m", "annotations": {"a": format!("{{{{query {inner:?}}}}}")}}]);
+    let shorter = inner.replacen("+1", "", OLD_OPERATORS_MAX / 6);
+    let annotated = json!([{"alert": "A", "expr": "m", "annotations": {"a": format!("{{{{query {shorter:?}}}}}")}}]);
     let file = json!({"groups": [{"name": "g", "rules": [{"record": "r", "expr": sum}]}]}).to_string();
     let backfill = json!({"kind": "backfill", "language": "logql", "rules": file, "start_unix_ms": now_ms() - 300_000});
-    let name = format!("r{count}");
     vec![
         tenant.store(METRIC_RULES, json!([{"alert": "A", "expr": inner}])).await,
         tenant.store(METRIC_RULES, annotated).await,
         tenant.store(LOG_RULES, json!([{"alert": "A", "expr": sum}])).await,
         tenant.post("/admin/v1/operations", backfill).await,
         tenant.post(&format!("/trine/v1/keep/traces/{TRACE}"), json!({"with_logs": lines})).await,
-        tenant
-            .post("/trine/v1/keep/rules", json!({"name": name, "traces": "{}", "with_logs": lines, "force": true}))
-            .await,
-        tenant
-            .post("/trine/v1/drop/rules", json!({"name": name, "signal": "logs", "query": lines, "force": true}))
-            .await,
         tenant.ask("/loki/api/v1/delete", &[("query", &lines)]).await,
     ]
 }
@@ -86,12 +80,18 @@ async fn long_chains_are_stored_only_once_the_third_release_cannot_return() {
 
     cluster.command(0).binary = binary();
     cluster.crash().await;
-    for (status, text) in store_everywhere(&tenant, OLD_DEPTH_MAX + 1).await {
+    for (status, text) in store_everywhere(&tenant, 1).await {
         assert!(status == 400 && text.contains("upgrade finalize"), "{status} {text:.300}");
     }
-    for answer in store_everywhere(&tenant, OLD_DEPTH_MAX).await {
+    for answer in store_everywhere(&tenant, 0).await {
         success(answer);
     }
+    let lines = repeat(r#"{a="b"}|n>1«,n>1»"#, trine_query::savings::QUERY_BYTES_MAX / 4 - 3);
+    success(
+        tenant
+            .post("/trine/v1/drop/rules", json!({"name": "r", "signal": "logs", "query": lines, "force": true}))
+            .await,
+    );
 
     cluster.command(0).binary = old;
     cluster.crash().await;

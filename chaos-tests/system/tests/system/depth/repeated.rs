@@ -40,8 +40,9 @@ impl Route {
     fn bytes_max(self) -> usize {
         match self {
             Retention => 3 << 10,
-            DropRule(_) | KeepRule(_) | KeepTrace => 8 << 10,
-            Tool(_) | Deletion(_) | Url("/loki/api/v1/delete", _) => 48 << 10,
+            DropRule(_) | KeepRule(_) => 8 << 10,
+            Tool(_) => 44 << 10,
+            KeepTrace | Deletion(_) | Url("/loki/api/v1/delete", _) => 64 << 10,
             _ => 128 << 10,
         }
     }
