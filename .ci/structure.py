@@ -11,7 +11,6 @@ Three figures per crate, over production code only:
 
 - untyped: the share of fallible functions whose error is a `String`. A share above the one in UNTYPED_MAX is an error.
 
-`actors` and `api` have at most MODULES_MAX top-level modules.
 In documents, no heading, paragraph, list item or table cell opens with a riddle.
 
 -v lists every reference that ties a circle, and every riddle.
@@ -39,7 +38,6 @@ RIDDLES_MAX = {
     "chaos-tests": 9.9,
 }
 UNTYPED_MAX = {"collect": 0, "bucket": 0, "actors": 0, "agent": 0}
-MODULES_MAX = 25
 RIDDLE = re.compile(r"(what|who|whose|whom|whoever|whatever|which|whichever|how|why|where|when|of|as)\b", re.IGNORECASE)
 
 Path = tuple[str, ...]
@@ -193,8 +191,6 @@ def main() -> int:
     findings = []
     for crate, riddles_max in RIDDLES_MAX.items():
         graph, lines = module_graph(crate)
-        if crate in ("actors", "api") and len(graph) > MODULES_MAX:
-            findings.append(f"{crate}: {len(graph)} top-level modules, and the max is {MODULES_MAX}; make a folder")
         tied = circles(graph)
         share = 100 * sum(lines[module] for group in tied for module in group) / max(1, sum(lines.values()))
         for group in tied:

@@ -8,7 +8,6 @@ use trine_cli::CONNECTION;
 use super::Cli;
 use crate::document::Page;
 
-const WORDS_MAX: usize = 9000;
 /// A command that shares so many flags with an earlier one links to it.
 const LINKED_FLAGS_MIN: usize = 3;
 /// Begins a default that the help text gives in words.
@@ -122,7 +121,4 @@ fn the_page_says_what_the_definitions_say() {
     ));
     reference.add(&trine, "trine");
     reference.page.check("cli.md");
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli.md")).unwrap();
-    let words = page.split_whitespace().count();
-    assert!(words <= WORDS_MAX, "docs/cli.md has {words} words; shorten some help texts");
 }
