@@ -137,7 +137,7 @@ impl NodeContext {
         }
         match self.clocks.wrong_s() {
             Some(ahead_s) => Err(NotReady::WrongClock { ahead_s }),
-            None if self.has_served() || self.is_founded() => Ok(()),
+            None if self.has_served() || (self.is_founded() && !self.awaits_metadata(UNHEARD_MAX)) => Ok(()),
             None => self.ready(),
         }
     }
@@ -145,6 +145,11 @@ impl NodeContext {
     fn is_founded(&self) -> bool {
         let meta = self.meta();
         !meta.shards.is_empty() && !meta.is_founding
+    }
+
+    /// Whether the metadata, and with it the settings, is behind a leader that was heard within this time.
+    fn awaits_metadata(&self, heard_within: Duration) -> bool {
+        self.meta.get().is_some_and(|meta| !meta.group.has_caught_up() && meta.group.leaderless_for() < heard_within)
     }
 
     fn ready_first(&self) -> Result<(), NotReady> {
@@ -163,7 +168,7 @@ impl NodeContext {
             return Err(NotReady::Founding { seen: LiveNodes::of(&self.live()) });
         }
         // The copy of the metadata may be from before this node got its replicas.
-        if self.meta.get().is_some_and(|meta| !meta.group.has_caught_up() && meta.group.leaderless_for() < LOST_AFTER) {
+        if self.awaits_metadata(LOST_AFTER) {
             return Err(NotReady::OldMetadata);
         }
         let handles = self.handles.load();

@@ -20,6 +20,7 @@ use trine_store::model::signal::key_hash;
 
 use crate::context::NodeContext;
 use crate::error::PeerError;
+use crate::meta::MetaState;
 use crate::rpc::{answer, proto};
 use bucket::Rate;
 use counts::Counts;
@@ -30,7 +31,7 @@ use table::LimitsTable;
 
 pub use table::TenantLimits;
 
-/// Interval between looks at the settings, and between reports of active series.
+/// Interval between reports of active series.
 const TICK: Duration = Duration::from_secs(1);
 /// Time limit for the answer of the node that counts. Clients wait for it with every request of a limited tenant.
 const PATIENCE: Duration = Duration::from_millis(300);
@@ -56,7 +57,8 @@ pub struct Usage {
 /// The limits as this node knows them, and its counts.
 pub(crate) struct Limits {
     context: Arc<NodeContext>,
-    table: ArcSwap<LimitsTable>,
+    /// The table, and the metadata that it is made from.
+    table: ArcSwap<(Arc<MetaState>, Arc<LimitsTable>)>,
     /// Counts of the tenants that this node counts for.
     counts: Mutex<Counts>,
     gates: Gates,
@@ -77,14 +79,13 @@ impl Limits {
         }
     }
 
-    /// Follows the settings, reports active series, and forgets what is not used any more.
+    /// Reports active series, and forgets what is not used any more.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut nodes = self.ready_nodes();
         loop {
             ticks.tick().await;
-            self.follow_settings();
             let nodes_now = self.ready_nodes();
             if nodes_now != nodes {
                 nodes = nodes_now;
@@ -102,13 +103,22 @@ impl Limits {
         self.context.live().into_iter().filter(|(_, peer)| peer.ready).map(|(node, _)| node).collect()
     }
 
-    fn follow_settings(&self) {
+    /// The limits of the current metadata. A table that lagged behind would let a new node refuse data by default limits.
+    fn table(&self) -> Arc<LimitsTable> {
         let meta = self.context.meta();
-        let rows = meta.settings.as_ref().map(|table| &table.rows);
-        let table = rows.map(LimitsTable::from).unwrap_or_default().with_trail_in(&self.context.config.own_tenant);
-        if **self.table.load() != table {
-            self.table.store(Arc::new(table));
+        let known = self.table.load();
+        let (source, table) = &**known;
+        if Arc::ptr_eq(source, &meta) {
+            return table.clone();
         }
+        let [before, rows] = [source, &meta].map(|meta| meta.settings.as_ref().map(|settings| &settings.rows));
+        let table = if before == rows {
+            table.clone()
+        } else {
+            Arc::new(rows.map(LimitsTable::from).unwrap_or_default().with_trail_in(&self.context.config.own_tenant))
+        };
+        self.table.store(Arc::new((meta, table.clone())));
+        table
     }
 
     fn counts(&self) -> MutexGuard<'_, Counts> {
@@ -117,7 +127,7 @@ impl Limits {
 
     /// Limits of a tenant; `None` if it has none.
     pub(crate) fn of(&self, tenant: &str) -> Option<Arc<TenantLimits>> {
-        self.table.load().of(tenant).cloned()
+        self.table().of(tenant).cloned()
     }
 
     /// The live node that counts for a tenant, and the number of live nodes. Each tenant has its own order of nodes, so another node
@@ -174,7 +184,7 @@ impl Limits {
     }
 
     fn rate_of(&self, tenant: &str, signal: Signal) -> Option<Rate> {
-        self.table.load().of(tenant)?.rate(signal)
+        self.table().of(tenant)?.rate(signal)
     }
 }
 

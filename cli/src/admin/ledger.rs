@@ -205,7 +205,7 @@ fn findings(verification: &AdminVerification) -> String {
         let (shards, nodes) = (verification.nodes.iter().map(|n| n.shards_done).sum::<u64>(), verification.nodes.len());
         line(format_args!(
             "the ledger balances: counted {} in {} on {}",
-            counted(facts, "sample[s], log line[s] [or|and] span[s]"),
+            counted(facts, "cop[y|ies] of samples, log lines and spans"),
             counted(shards, "replica[s]"),
             counted(nodes, "node[s]")
         ));

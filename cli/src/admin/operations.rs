@@ -151,6 +151,7 @@ async fn start(client: &Client, request: OperationRequest, flags: &NewOperationF
     let request = OperationRequest { dry_run, bytes_per_s, ..request };
     let post = client.post("/admin/v1/operations");
     let mut operation: AdminOperation = client.call(post.json(&request)).await?;
+    super::settings::warn(&operation.warnings)?;
     if watch && let Some(id) = operation.id.clone() {
         let then =
             format!("Use `trine admin operations {id}` to look again, or `trine admin operations {id} --cancel`");

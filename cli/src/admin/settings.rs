@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
-use trine_protocol::text::columns::listed;
+use trine_protocol::text::columns::{listed, printable};
 use trine_protocol::text::plural::counted;
 
 use super::super::out;
@@ -77,6 +77,7 @@ pub(super) async fn change(client: &Client, request: &SettingsRequest) -> Result
 /// Prints the outcome. A small estimate must not make a change look harmless.
 fn tell(change: &AdminSettingsChange) -> Result<(), Error> {
     out::line(format_args!("{}", outcome(change, now_ms())))?;
+    warn(&change.warnings)?;
     if change.state == AdminChangeState::Waiting {
         out::note(format_args!(
             "This change deletes data for good. The estimate leaves out newly received data and rules for streams."
@@ -88,6 +89,10 @@ fn tell(change: &AdminSettingsChange) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+pub(super) fn warn(warnings: &[String]) -> Result<(), Error> {
+    warnings.iter().try_for_each(|warning| out::note(format_args!("warning: {}", printable(warning))))
 }
 
 async fn patched(client: &Client, request: &SettingsRequest) -> Result<AdminSettingsChange, Error> {

@@ -208,7 +208,7 @@ pub struct AdminOperation {
     /// Deletions after the restored time, oldest first. Only the answer to the request for a restore has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deletions: Vec<AdminLaterDeletion>,
-    /// Reasons why `deletions` may be incomplete, or why a restore ends at the newest backup.
+    /// Reasons why `deletions` may be incomplete, or why a restore ends at the newest backup. Also warns of a very low rate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// Number of shards that are restored, or that a split makes of one.

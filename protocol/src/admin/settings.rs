@@ -47,6 +47,9 @@ pub struct AdminSettingsChange {
     /// Nodes that did not answer when the change was requested, so that their disk space is not in the estimate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_counted: Vec<String>,
+    /// Warnings about new values that are most likely mistakes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Request to change settings.

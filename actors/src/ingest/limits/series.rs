@@ -92,7 +92,7 @@ impl Limits {
         unchecked: Option<&Unchecked>,
     ) -> Result<(Bytes, Option<LeftOut>), SubmitError> {
         // Nearly all clusters stop here. A node that does not lead refuses everything.
-        if self.table.load().is_empty() && unchecked.is_some() || !handle.group.is_leader() {
+        if self.table().is_empty() && unchecked.is_some() || !handle.group.is_leader() {
             return Ok((part, None));
         }
         // The shard refuses what cannot be read.

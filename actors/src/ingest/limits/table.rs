@@ -31,7 +31,7 @@ pub struct TenantLimits {
     numbers: BTreeMap<Setting, u64>,
     /// The values of [`Setting::LOGS`] that are set, and the retention beside rules for streams.
     logs: Row,
-    /// The same, compiled at their first use. The table is made anew every second, and kept if nothing has changed.
+    /// The same, compiled at their first use.
     compiled: OnceLock<LogSettings>,
 }
 

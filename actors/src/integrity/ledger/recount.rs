@@ -139,7 +139,6 @@ async fn count_blocks(
             },
         };
         for SealedFacts { tenant, facts, .. } in counted.into_iter().filter(|c| c.facts > 0) {
-            ledger.verifications.update().facts_counted += facts;
             *counts.entry((books.name_of(&tenant).to_owned(), entry.signal)).or_default() += facts;
         }
     }

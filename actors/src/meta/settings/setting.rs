@@ -240,9 +240,6 @@ pub enum SettingError {
 }
 
 impl Setting {
-    /// Lowest rate of copies, in bytes a second. A lower number has most likely lost its unit.
-    pub const RATE_BYTES_MIN: u64 = 16 << 10;
-
     pub const ALL: [Self; 17] = [
         Self::RetentionMetrics,
         Self::RetentionLogs,
@@ -320,8 +317,8 @@ impl Setting {
             Self::BalanceSettle => ("balance.settle", Form::Time(0, DAY_MS), HOUR_MS / 12),
             Self::BalanceDead => ("balance.dead", Form::Time(1_000, 7 * DAY_MS), HOUR_MS / 2),
             Self::AccessMode => ("access.mode", Form::Word(&["off", "observe", "required"]), 0),
-            Self::SplitBytes => ("split.bytes", Form::Size(64 << 20), 64 << 30),
-            Self::SplitLoad => ("split.load", Form::Size(1 << 20), 32 << 20),
+            Self::SplitBytes => ("split.bytes", Form::Size(1), 64 << 30),
+            Self::SplitLoad => ("split.load", Form::Size(1), 32 << 20),
             Self::TierLocalMetrics => ("tier.local.metrics", Form::Time(0, AGE_MS_MAX), 30 * DAY_MS),
             Self::TierLocalLogs => ("tier.local.logs", Form::Time(0, AGE_MS_MAX), 3 * DAY_MS),
             Self::TierLocalTraces => ("tier.local.traces", Form::Time(0, AGE_MS_MAX), 3 * DAY_MS),
@@ -371,6 +368,19 @@ impl Setting {
         if is_refused { Err(SettingError::NotOfTenants { setting: self }) } else { Ok(()) }
     }
 
+    /// Warns of a value that has most likely lost its unit. Release 0.2.0 took such values, so they are not refused.
+    pub fn warning(self, value: u64) -> Option<String> {
+        const SPLITS: &str = "the cluster may split into hundreds of shards, which cannot be merged again";
+        let (usual_min, effect) = match self {
+            Self::BalanceRate => (16 << 10, "all moves of replicas may take days"),
+            Self::SplitBytes => (64 << 20, SPLITS),
+            Self::SplitLoad => (1 << 20, SPLITS),
+            _ => return None,
+        };
+        let text = || format!("{} is below {}, so {effect}; check the unit", self.text(value), self.text(usual_min));
+        (1..usual_min).contains(&value).then(text)
+    }
+
     /// Values that the setting takes, for a refusal.
     fn expected(self) -> String {
         match self.row().1 {
@@ -384,7 +394,7 @@ impl Setting {
             Form::Percent(least, most) => format!("a percentage from {least}% to {most}%"),
             Form::Word(words) => words.join(", "),
             Form::Hours => "`always` or two times of the day in UTC, such as 22:00-06:00".to_owned(),
-            Form::Rate => format!("`default` or at least {}KiB a second, such as 64MiB", Self::RATE_BYTES_MIN >> 10),
+            Form::Rate => "`default` or bytes a second, such as 64MiB".to_owned(),
             Form::Size(min) => format!("`off` or at least {}, such as {}", self.text(min), self.text(self.row().2)),
             Form::Limit(form) => form.expected(),
             Form::List(form, _) => form.expected(),
@@ -436,7 +446,7 @@ impl Setting {
             Form::Hours if text == "always" => Some(0),
             Form::Hours => parse_hours(text),
             Form::Size(_) if text == "off" => Some(0),
-            Form::Rate => bytes_from(Self::RATE_BYTES_MIN),
+            Form::Rate => bytes_from(1),
             Form::Size(min) => bytes_from(min),
             Form::Limit(form) => form.parse(text),
             Form::List(..) | Form::Document(_) => None,
@@ -503,7 +513,18 @@ mod tests {
             assert_eq!(S::from_name(setting.name()), Ok(setting));
         }
         assert_eq!(S::RetentionLogs.parse("default", true), Ok(None));
-        assert_eq!(S::SplitBytes.text(1), "1B", "an earlier release may have stored a value below the bound");
+    }
+
+    #[test]
+    fn small_values_are_taken_with_a_warning() {
+        for (setting, small, usual) in [
+            (Setting::SplitBytes, ["1", "32MiB"], ["64MiB", "off"]),
+            (Setting::SplitLoad, ["32", "512KiB"], ["1MiB", "off"]),
+            (Setting::BalanceRate, ["1000B", "8KiB"], ["16KiB", "default"]),
+        ] {
+            let warns = |text| setting.warning(setting.parse(text, false).unwrap().unwrap()).is_some();
+            assert_eq!((small.map(warns), usual.map(warns)), ([true; 2], [false; 2]), "{setting:?}");
+        }
     }
 
     #[test]
@@ -523,10 +544,8 @@ mod tests {
             (S::BalanceHours, "22-6", "such as 22:00-06:00"),
             (S::BalanceHours, "24:00-06:00", "in UTC"),
             (S::BalanceRate, "0", "such as 64MiB"),
-            (S::BalanceRate, "1", "at least 16KiB"),
-            (S::SplitBytes, "1", "at least 64MiB, such as 64GiB"),
-            (S::SplitBytes, "63MiB", "at least 64MiB"),
-            (S::SplitLoad, "32", "at least 1MiB, such as 32MiB"),
+            (S::SplitBytes, "0", "such as 64GiB"),
+            (S::TierQueryBytes, "32", "at least 1MiB"),
             (S::BalanceBegin, "1%", "from 2% to 100%"),
             (S::BalanceRest, "8d", "of up to 7d"),
             (S::BalanceDead, "0s", "from 1s to 7d"),

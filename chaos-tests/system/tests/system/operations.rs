@@ -5,4 +5,5 @@ mod client;
 mod deadlines;
 mod expiry;
 mod recovery;
+mod settings;
 mod stops;

@@ -55,13 +55,18 @@ impl OperationsAdmin for ClusterBackend {
             let check = |group| self.check_chains_of_group(rules.language, group);
             rules.groups.iter().try_for_each(check).map_err(crate::backend::chains::invalid)?;
         }
-        if is_dry_run {
+        let mut operation = if is_dry_run {
             let planned = self.cluster.plan_operation(&wish, &options).await.map_err(refused)?;
             let state = AdminOperationState::Planned;
-            return Ok(AdminOperation { id: None, state, began_unix_ms: 0, ..document(&self.cluster.meta(), planned) });
-        }
-        let started = self.cluster.start_operation(&wish, &options).await.map_err(refused)?;
-        Ok(document(&self.cluster.meta(), started))
+            AdminOperation { id: None, state, began_unix_ms: 0, ..document(&self.cluster.meta(), planned) }
+        } else {
+            let started = self.cluster.start_operation(&wish, &options).await.map_err(refused)?;
+            document(&self.cluster.meta(), started)
+        };
+        // The lowest rate among the open operations applies to all moves.
+        let warning = meta::Setting::BalanceRate.warning(options.bytes_per_s);
+        operation.warnings.extend(warning.map(|text| format!("bytes_per_s: {text}")));
+        Ok(operation)
     }
 
     async fn change_operation(&self, id: &str, change: OperationChange) -> Result<AdminOperation, NotChanged> {
@@ -78,11 +83,6 @@ impl OperationsAdmin for ClusterBackend {
 fn wish(request: OperationRequest) -> Result<Wish, String> {
     if request.force && !matches!(request.kind, OperationKind::Move | OperationKind::Replace) {
         return Err("only move and replace take force".to_owned());
-    }
-    // The lowest rate among the open operations applies to all moves.
-    let rate_min = meta::Setting::RATE_BYTES_MIN;
-    if let Some(rate) = request.bytes_per_s.filter(|rate| (1..rate_min).contains(rate)) {
-        return Err(format!("bytes_per_s must be {rate_min} or more, got {rate}"));
     }
     match request.kind {
         OperationKind::Backup => tasks::backup(request),

@@ -130,8 +130,13 @@ fn text(setting: Setting, value: Option<&SettingValue>) -> (String, String) {
 
 fn document(record: ChangeRecord, not_counted: Vec<String>) -> AdminSettingsChange {
     let texts = |values: &NewValues| values.iter().map(|(s, value)| text(*s, value.as_ref())).collect();
+    let warnings = record.change.values.iter().filter_map(|(setting, value)| match value {
+        Some(SettingValue::Number(number)) => Some(format!("{}: {}", setting.name(), setting.warning(*number)?)),
+        _ => None,
+    });
     AdminSettingsChange {
         id: record.id,
+        warnings: warnings.collect(),
         settings: texts(&record.change.values),
         before: texts(&record.before),
         tenants: record.change.others.iter().map(|(tenant, values)| (tenant.clone(), texts(values))).collect(),

@@ -36,7 +36,6 @@ async fn a_replica_goes_into_a_zone_that_has_one_only_by_force() {
         (moved(holders[0], "dry_run", false.into()), 409..410, "force"),
         (json!({"kind": "replace", "nodes": [holders[0]], "by": free}), 409..410, "zone"),
         (moved(holders[2], "dry_run", true.into()), 200..300, "planned"),
-        (moved(holders[2], "bytes_per_s", 1.into()), 400..401, "16384 or more"),
         (json!({"kind": "repair", "force": true}), 400..401, "only move and replace"),
         (moved(holders[0], "force", true.into()), 200..300, "move"),
     ] {
