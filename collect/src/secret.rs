@@ -46,6 +46,10 @@ pub(crate) fn without_password<S: Serializer>(url: &str, serializer: S) -> Resul
 pub(crate) fn hide_password(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
+    // A password with a bare `/` ends the authority early, and leaves its beginning in the place of a port.
+    let is_cut = !authority.contains(['@', '['])
+        && authority.split_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_err());
+    let authority = if is_cut { rest } else { authority };
     let Some((user, _)) = authority.rsplit_once('@') else { return url.to_owned() };
     let Some((name, _)) = user.split_once(':') else { return url.to_owned() };
     format!("{scheme}://{name}:xxxxx{}", &rest[user.len()..])

@@ -7,6 +7,7 @@ use figment::providers::{Env, Format, Serialized, Toml};
 use serde::{Deserialize, Serialize};
 use trine_actors::NamedSettings;
 use trine_bucket::ObjectStoreConfig;
+use trine_query::go::yaml::without_value;
 
 use self::flags::NodeFlags;
 use crate::address::listen_address;
@@ -28,6 +29,7 @@ mod sections;
 mod settings;
 mod weak;
 
+pub(crate) use secrets::shown_file;
 pub(crate) use sections::*;
 
 /// Everything that can be configured. Later sources win: defaults, file, environment, flags.
@@ -123,9 +125,9 @@ impl Config {
             }
         }
         for pair in &flags.set {
-            let (key, value) = pair
-                .split_once('=')
-                .ok_or_else(|| Error::ConfigSource(format!("--set {pair}: expected section.key=value")))?;
+            let (key, value) = pair.split_once('=').ok_or_else(|| {
+                Error::ConfigSource(format!("--set {}: expected section.key=value", without_value(pair)))
+            })?;
             // The value is TOML when it reads as TOML (numbers, booleans, lists), else a string.
             let parsed = format!("v = {value}").parse::<toml::Table>().ok().and_then(|mut t| t.remove("v"));
             let parsed = parsed.filter(|p| p.is_str() || !is_text(key));

@@ -38,8 +38,9 @@ fn bad(key: &str, reason: &str) -> Error {
 
 impl Files {
     fn read(section: &TlsSection) -> Result<Self, Error> {
-        let read =
-            |key: &str, path: &Path| std::fs::read(path).map_err(io(format!("read tls.{key} {}", path.display())));
+        let read = |key: &str, path: &Path| {
+            std::fs::read(path).map_err(io(format!("read tls.{key}: {}", crate::config::shown_file(key, path))))
+        };
         Ok(Self {
             certificate: read("certificate_file", &section.certificate_file)?,
             key: read("key_file", &section.key_file)?,

@@ -85,7 +85,9 @@ fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
     if !syntax_only {
         let inputs =
             config.input_files().into_iter().filter(|(_, path)| !path.as_os_str().is_empty() && !path.exists());
-        let missing: Vec<_> = inputs.map(|(key, path)| format!("{key}: {} does not exist", path.display())).collect();
+        let missing: Vec<_> = inputs
+            .map(|(key, path)| format!("{key}: {} does not exist", crate::config::shown_file(key, path)))
+            .collect();
         if !missing.is_empty() {
             return Err(failed(file, &missing));
         }
@@ -179,6 +181,42 @@ mod tests {
     }
 
     #[test]
+    fn no_error_quotes_a_secret() {
+        let dir = tempfile::tempdir().unwrap();
+        let own = [
+            "[cluster]\nkey = x987654",
+            "[cluster]\nkey = 987654",
+            "[cluster]\nkey = \"x987654",
+            "[cluster]\nkey = \"x987654\"\nkey = \"x987654\"",
+            "[cluster]\nsecond_key = 987654.5",
+            "[cluster]\nkey_file = \"x987654\"",
+            "cluster = { key = \"x987654\", shards = }",
+            "cluster = \"x987654\"",
+            "[access]\ntoken_file = \"x987654\"",
+            "[tls]\ncertificate_file = \"a\"\nkey_file = \"x987654\"",
+            "[prometheus]\nalertmanagers = \"http://a:x987654@127.0.0.1\"",
+        ];
+        let jobs = [
+            "basic_auth: {username: a, password:x987654}",
+            "static_configs: [{targets: ['http://a:x987654@127.0.0.1']}]",
+            "static_configs: [{targets: ['http://a:x/987654@127.0.0.1']}]",
+        ];
+        let jobs = jobs.map(|line| ("a.yml", format!("scrape_configs:\n- job_name: a\n  {line}")));
+        let mut errors = Vec::new();
+        for (name, text) in own.map(|text| ("a.toml", text.to_owned())).into_iter().chain(jobs) {
+            let file = dir.path().join(name);
+            std::fs::write(&file, &text).unwrap();
+            errors.push(run(CheckFlags { what: CheckWhat::Config { file, syntax_only: false } }).expect_err(&text));
+        }
+        for pair in ["cluster.key:x987654", "cluster.key x987654==", "cluster.key_file=x987654"] {
+            let flags = NodeFlags { set: vec![pair.to_owned()], ..NodeFlags::default() };
+            errors.push(Config::load(&flags).and_then(|config| config.own_tokens()).expect_err(pair));
+        }
+        let texts: Vec<String> = errors.iter().map(|error| chain(error)).collect();
+        assert!(texts[0].contains("line 2, column 7") && !texts.concat().contains("987654"), "{texts:#?}");
+    }
+
+    #[test]
     fn errors_unsupported_jobs_and_missing_files_fail() {
         assert_eq!(check("scrape_configs: [{job_name: a, static_configs: [{targets: [a]}]}]", false), Ok(()));
         let why = check("scrape_config: []\nglobal: {scrape_interval: 5}\n", false).unwrap_err();
@@ -207,7 +245,7 @@ mod tests {
         assert!(why.contains("2 must be 1, 3 or 5"), "{why}");
         let secret = "[access]\ntoken_file = \"DIR/token\"\n";
         let why = check_named("trine.toml", secret, false).unwrap_err();
-        assert!(why.ends_with("access.token_file: token does not exist"), "{why}");
+        assert!(why.ends_with("access.token_file: the file does not exist"), "{why}");
         assert_eq!(check_named("trine.toml", secret, true), Ok(()));
         let why = check_named("trine.toml", &secret.replace("DIR/token", "DIR/bad.yml"), false).unwrap_err();
         assert!(why.contains("it can be guessed"), "{why}");

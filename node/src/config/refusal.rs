@@ -1,5 +1,6 @@
 //! figment's errors in an operator's words: the key, the value, what is allowed, and where it was read.
 use figment::error::Kind;
+use trine_query::go::yaml::without_value;
 
 use super::Config;
 use crate::error::Error;
@@ -15,18 +16,31 @@ pub(super) fn refusal(error: &figment::Error) -> Error {
         Kind::UnknownField(field, _) => {
             // figment's path ends with the unknown field.
             let parents: Vec<&str> = error.path.iter().map(String::as_str).filter(|p| p != field).collect();
+            let field = without_value(field);
             let key = parents.iter().copied().chain([field.as_str()]).collect::<Vec<_>>().join(".");
             Error::Config { key, reason: format!("{place}: unknown key; {}; {ALL_KEYS}", siblings(&parents)) }
         }
         _ if section.is_empty() => {
-            Error::ConfigSource(format!("configuration{place}: {}", error.kind.to_string().trim_end()))
+            // The further lines quote the file, which may have a secret there.
+            let text = error.kind.to_string();
+            let position = text.lines().next().unwrap_or_default();
+            Error::ConfigSource(format!(
+                "configuration{place}: {position}; texts need quotes, and each key may stand only once"
+            ))
         }
         Kind::InvalidType(found, expected) | Kind::InvalidValue(found, expected) => {
+            let found = if may_be_secret(&error.path) { "the value".to_owned() } else { found.to_string() };
             let reason = format!("{place}: {found} is not {}; {ALL_KEYS}", plain(expected));
             Error::Config { key: section, reason }
         }
         other => Error::Config { key: section, reason: format!("{place}: {other}") },
     }
+}
+
+/// Whether a value is a secret, a URL that may have a password, or stands in place of a whole section.
+fn may_be_secret(path: &[String]) -> bool {
+    const WORDS: [&str; 7] = ["key", "token", "credentials", "account", "url", "endpoint", "alertmanagers"];
+    path.get(1).is_none_or(|key| WORDS.iter().any(|word| key.contains(word)))
 }
 
 /// The keys that a section has, or the sections.
@@ -48,6 +62,7 @@ fn plain(expected: &str) -> &str {
         "u16" | "u32" | "u64" | "usize" => "a whole number, 0 or more",
         "a boolean" => "true or false",
         "a sequence" => "a list like [\"a:1\", \"b:1\"]",
+        "a string" => "a text in quotes",
         "path string" => "a path",
         other => other,
     }

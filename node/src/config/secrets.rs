@@ -19,6 +19,15 @@ fn bad(key: &str, reason: &str) -> Error {
     Error::Config { key: key.to_owned(), reason: format!(": {reason}") }
 }
 
+/// A file as an error names it. People write a secret itself in place of its path, so such a path is left out.
+pub(crate) fn shown_file(key: &str, file: &Path) -> String {
+    if key.ends_with("key_file") || key.ends_with("token_file") {
+        "the file".to_owned()
+    } else {
+        file.display().to_string()
+    }
+}
+
 /// The secret of a key, or of the file that stands for it. An editor's line end is not part of a secret.
 pub(super) fn secret(key: &str, value: &str, file: &Path) -> Result<String, Error> {
     if file.as_os_str().is_empty() {
@@ -27,7 +36,7 @@ pub(super) fn secret(key: &str, value: &str, file: &Path) -> Result<String, Erro
     if !value.is_empty() {
         return Err(bad(key, &format!("name the secret or {key}_file, not both")));
     }
-    let text = std::fs::read_to_string(file).map_err(io(format!("read {key}_file {}", file.display())))?;
+    let text = std::fs::read_to_string(file).map_err(io(format!("read {key}_file")))?;
     match text.trim_end_matches(['\r', '\n']) {
         "" => Err(bad(&format!("{key}_file"), &format!("{} is empty", file.display()))),
         secret => Ok(secret.to_owned()),
@@ -107,7 +116,7 @@ impl ClusterSection {
         }
         let [certificate, key, authority] = files.map(|(key, file)| match file.as_os_str().is_empty() {
             true => Ok(Vec::new()),
-            false => std::fs::read(file).map_err(io(format!("read {key} {}", file.display()))),
+            false => std::fs::read(file).map_err(io(format!("read {key}: {}", shown_file(key, file)))),
         });
         let name = self.certificate_name.clone();
         let certificate = certificate?;

@@ -173,7 +173,7 @@ fn error_of(error: &serde_saphyr::Error) -> Error {
     let place = error.location().map_or((0, 0), |at| (at.line(), at.column()));
     let message = match error {
         serde_saphyr::Error::SerdeUnknownField { field, expected, .. } => {
-            unknown("field", field, expected.iter().copied())
+            unknown("field", &without_value(field), expected.iter().copied())
         }
         serde_saphyr::Error::SerdeUnknownVariant { variant, expected, .. } => {
             unknown("value", variant, expected.iter().copied())
@@ -214,6 +214,11 @@ fn text_of(error: &serde_saphyr::Error) -> String {
         Some((message, place)) if place.starts_with(|c: char| c.is_ascii_digit()) => message.to_owned(),
         _ => text,
     }
+}
+
+/// Cuts a value off a name. A missing separator joins them, as in `password:hush`, and the value may be a secret.
+pub fn without_value(name: &str) -> String {
+    name.find([':', '=', ' ', '\t']).map_or_else(|| name.to_owned(), |end| format!("{}…", &name[..=end]))
 }
 
 /// Says that a word is unknown, and names the known word that was probably meant, or all if none is near and they are few.

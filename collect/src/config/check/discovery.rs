@@ -11,7 +11,7 @@ use crate::section::Invalid;
 pub(super) fn check_static(group: &StaticConfig, has_rules: bool, names: NameScheme) -> Result<(), Invalid> {
     // Rules may turn a URL into an address.
     if let Some(target) = group.targets.iter().find(|target| target.contains('/')).filter(|_| !has_rules) {
-        return Err(format!("{target:?} is not a valid hostname").into());
+        return Err(format!("{:?} is not a valid hostname", crate::secret::hide_password(target)).into());
     }
     match group.labels.keys().find(|name| !names.is_label(name)) {
         Some(name) => Err(format!("{name:?} is not a valid label name").into()),
