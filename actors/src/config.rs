@@ -145,6 +145,8 @@ pub struct RulerConfig {
     /// Alertmanagers besides those of Prometheus' configuration.
     pub alertmanagers: Option<trine_collect::config::AlertmanagerConfig>,
     pub clock: RulerClock,
+    /// Whether rule groups, backfills, keep rules and drop rules are off on this node.
+    pub no_rules: bool,
     /// Most bytes of the labels of a scraped series.
     pub series_bytes_max: usize,
     /// Whether the start timestamps on pages are stored.

@@ -99,7 +99,7 @@ pub(crate) struct NodeContext {
     pub(crate) meta: OnceLock<MetaGroup>,
     /// Replicas that run on this node, by shard.
     pub(crate) handles: ArcSwap<BTreeMap<u32, ShardHandle>>,
-    /// Shards whose replica here is damaged and not replaced, with the reason: they are not opened.
+    /// Shards whose replica here is closed after damage or a panic, with the reason.
     pub(crate) closed: ArcSwap<BTreeMap<u32, String>>,
     pub(crate) leaders: LeaderHints,
     pub(crate) slots: SlotTable,
@@ -227,6 +227,9 @@ impl NodeContext {
 
     /// Drop rules of a tenant, in the form that writers use.
     pub(crate) fn drops(&self, tenant: &str) -> Option<Arc<TenantDrops>> {
+        if self.config.ruler.no_rules {
+            return None;
+        }
         let meta = self.meta.get()?;
         let savings = meta.state.borrow().savings.of(tenant)?.clone();
         meta.drops.of(tenant, &savings)

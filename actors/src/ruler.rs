@@ -38,6 +38,7 @@ use trine_collect::config::{Loaded, RemoteWrites};
 use trine_collect::live::Configuration;
 use trine_collect::scrape::Unstored;
 use trine_query::go::template::url_encode;
+use trine_query::panics;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_stored_group};
 use trine_query::rules::overlay::Overlay;
@@ -68,6 +69,8 @@ pub use states::{GroupCounts, Last, RuledGroup, Shown};
 
 /// Time for which the files of two nodes may differ, because they change one after the other.
 const FILES_PATIENCE: Duration = Duration::from_secs(60);
+/// Pause of a group that has panicked outside of its rules.
+const PANIC_PAUSE: Duration = Duration::from_secs(10);
 /// Interval at which a node looks which groups it owns.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
@@ -236,12 +239,19 @@ impl Ruler {
         let mut groups = BTreeMap::new();
         let mut add = |key: GroupKey, language: Language, group: Group| {
             let known = before.groups.get(&key).filter(|known| known.group == group);
-            let planned = known.cloned().unwrap_or_else(|| Arc::new(PlannedGroup::new(group, language)));
-            groups.insert(key, planned);
+            let plan = || {
+                panics::provoke("plan", group.name.as_bytes());
+                Arc::new(PlannedGroup::new(group, language))
+            };
+            match panics::contain(|| known.cloned().unwrap_or_else(plan)) {
+                Ok(planned) => drop(groups.insert(key, planned)),
+                Err(error) => warn!(tenant = &*key.tenant, group = key.name, %error, "a rule group does not run"),
+            }
         };
         let offset_ms = Some(global.rule_query_offset.0).filter(|ms| *ms > 0);
         let tenant: Arc<str> = Arc::from(self.config.tenant.as_str());
-        for file in &loaded.rule_files {
+        let files = if self.config.no_rules { &[] } else { &loaded.rule_files[..] };
+        for file in files {
             for group in &file.groups {
                 let source = Source::File(file.path.display().to_string());
                 let key = GroupKey { tenant: tenant.clone(), source, name: group.name.clone() };
@@ -250,14 +260,19 @@ impl Ruler {
             }
         }
         for stored in stored.iter() {
+            if self.config.no_rules {
+                warn!(stored.tenant, stored.namespace, stored.name, "a rule group does not run because of --no-rules");
+                continue;
+            }
             let language = if stored.language == LOGQL { Language::LogQl } else { Language::PromQl };
-            match read_stored_group(&stored.text, language) {
-                Ok(group) => {
+            match panics::contain(|| read_stored_group(&stored.text, language)) {
+                Ok(Ok(group)) => {
                     let source = Source::Api(language, stored.namespace.clone());
                     let key = GroupKey { tenant: Arc::from(stored.tenant.as_str()), source, name: stored.name.clone() };
                     add(key, language, group);
                 }
-                Err(error) => warn!(group = stored.name, ?error, "a stored rule group cannot be read"),
+                Ok(Err(error)) => warn!(group = stored.name, ?error, "a stored rule group cannot be read"),
+                Err(error) => warn!(group = stored.name, %error, "a stored rule group cannot be read"),
             }
         }
         let interval_ms = global.evaluation_interval.0;
@@ -338,7 +353,9 @@ impl Ruler {
         let drive = Drive::new(self.clone(), key.clone(), group.clone(), around.clone(), shown.clone());
         let task = tokio::spawn(async move {
             // The next look starts the group again if this node still owns it.
-            let drive::Lost = drive.run(state).await;
+            if panics::contain_async(drive.run(state)).await.is_err() {
+                tokio::time::sleep(PANIC_PAUSE).await;
+            }
         });
         Running { group: group.clone(), around: around.clone(), shown, task }
     }

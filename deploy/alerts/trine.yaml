@@ -141,6 +141,16 @@ groups:
         annotations:
           summary: "Some data on {{ $labels.instance }} is not accounted for."
 
+      # A panic right after the start comes before the first sample, so the counter never rises.
+      - alert: TrinePanics
+        expr: |
+          increase(trine_node_panics_total[1h]) > 0
+          or (trine_node_panics_total > 0 and time() - trine_node_start_time_seconds < 3600)
+        labels:
+          severity: warning
+        annotations:
+          summary: "A defect of Trine has caused a panic on {{ $labels.instance }}."
+
       - alert: TrineReplicaRestarts
         expr: sum by (instance, cause) (increase(trine_raft_replicas_reopened_total[15m])) > 0
         labels:

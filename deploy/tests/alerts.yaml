@@ -40,6 +40,25 @@ tests:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations: {summary: "n1 sees nodes of another cluster. Each cluster shows only its own data."}
 
+  - name: a panic fires for an hour, also if it comes before the first sample
+    interval: 5m
+    input_series:
+      - {series: 'trine_node_panics_total{instance="early"}', values: 1+0x20}
+      - {series: 'trine_node_start_time_seconds{instance="early"}', values: 0+0x20}
+      - {series: 'trine_node_panics_total{instance="late"}', values: 0+0x14 1+0x5}
+      - {series: 'trine_node_start_time_seconds{instance="late"}', values: 0+0x20}
+    alert_rule_test:
+      - alertname: TrinePanics
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: early}
+            exp_annotations: {summary: "A defect of Trine has caused a panic on early."}
+      - alertname: TrinePanics
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: late}
+            exp_annotations: {summary: "A defect of Trine has caused a panic on late."}
+
   - name: an outage is critical only if the disk fills
     interval: 5m
     input_series:

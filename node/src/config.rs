@@ -162,6 +162,7 @@ impl Config {
         set(&mut self.node.name, &flags.node_name);
         set(&mut self.node.advertise, &flags.advertise);
         set(&mut self.node.memory_bytes, &flags.memory_bytes);
+        self.recovery.no_rules |= flags.no_rules;
         set(&mut self.cluster.join, &flags.join);
         set(&mut self.cluster.bootstrap_expect, &flags.bootstrap_expect);
         set(&mut self.listen.http, &flags.http.map(|a| a.to_string()));

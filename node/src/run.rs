@@ -36,6 +36,7 @@ async fn reload_when_asked(cluster: &Cluster, hangups: &mut Signal) {
 pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop) -> Result<(), Error> {
     // Before the listeners, because a second start of the same node would otherwise be told to use other ports.
     let _data_lock = data_lock::take(&config.node.data_dir)?;
+    trine_query::panics::start_counting();
     let connections = server::Connections::new(descriptors::raise());
     memory::warn_if_small(config.node.memory_bytes);
     let expiry = tls::Ends::default();

@@ -7,7 +7,7 @@ mod needles;
 mod tests;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use trine_store::index::Matcher;
@@ -19,8 +19,8 @@ use self::needles::{Needles, stride_of};
 use crate::error::{Error, Result};
 use crate::fragment::filter::refuse_in;
 use crate::logql::LineStages;
-use crate::promql;
 use crate::savings::{DropRule, Savings};
+use crate::{panics, promql};
 
 impl DropRule {
     /// Whether the rule applies at some time of a range, which includes both ends.
@@ -91,6 +91,19 @@ struct Compiled {
     stages: Option<LineStages>,
     /// The longest stride at which the set's needles find each of its lines. `None` if it has no needles.
     stride: Option<usize>,
+    has_panicked: AtomicBool,
+}
+
+impl Compiled {
+    /// Tests a line with the stages. After a panic, the rule drops nothing more, so that the tenant's writes go on.
+    #[inline]
+    fn passes(&self, test: impl FnOnce(&LineStages) -> bool) -> bool {
+        !self.has_panicked.load(Ordering::Relaxed)
+            && panics::contain(|| self.stages.as_ref().is_some_and(test)).unwrap_or_else(|_| {
+                self.has_panicked.store(true, Ordering::Relaxed);
+                false
+            })
+    }
 }
 
 /// The rules of one signal.
@@ -110,7 +123,7 @@ impl RuleSet {
         let (mut rules, mut index, mut needles) = (Vec::new(), Index::default(), Vec::new());
         for rule in all.iter().filter(|rule| rule.signal == signal) {
             // The node that took the rule has checked it. A rule that this release cannot read drops nothing.
-            let Ok((mut matchers, stages)) = parse(signal, &rule.selector) else { continue };
+            let Ok(Ok((mut matchers, stages))) = panics::contain(|| parse(signal, &rule.selector)) else { continue };
             index.push(&matchers);
             matchers.extend(stages.iter().flat_map(|s| &s.labels).filter(|m| m.name == "detected_level").cloned());
             let own = stages.as_ref().map(LineStages::needles).unwrap_or_default();
@@ -118,7 +131,7 @@ impl RuleSet {
             if stride.is_some() {
                 needles.extend(own.into_iter().map(|literal| (rules.len(), literal)));
             }
-            rules.push(Compiled { rule: rule.clone(), matchers, stages, stride });
+            rules.push(Compiled { rule: rule.clone(), matchers, stages, stride, has_panicked: AtomicBool::new(false) });
         }
         let needles = (!needles.is_empty()).then(|| Needles::new(&needles));
         Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), rules, index, needles }

@@ -14,6 +14,7 @@
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
+//! panics                           keeps a panic within its query, rule or shard
 //! drop_rules                       rules that drop incoming series and lines
 //! depth                            stacks of threads; chains that are too long for earlier releases
 //! cold                             reads of blocks in a bucket
@@ -34,6 +35,7 @@ pub mod helpers;
 pub mod keep;
 pub mod logql;
 pub mod memory;
+pub mod panics;
 mod parallel;
 pub mod promql;
 pub mod rules;

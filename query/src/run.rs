@@ -20,6 +20,7 @@ pub fn run_fragment(
 ) -> Result<()> {
     limits.stop.check()?;
     let _running = limits.memory.charge(memory::FRAGMENT_BYTES)?;
+    crate::panics::provoke("fragment", &fragment.payload);
     let limits = &*limits.for_fragment(fragment)?;
     let mut held = |frame: Bytes| sink(memory::hold(&limits.memory, frame)?);
     match fragment.language {

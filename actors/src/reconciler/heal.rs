@@ -138,7 +138,10 @@ impl Reconciler {
             );
             (*shard, text)
         };
-        let closed: BTreeMap<u32, String> = self.damaged.iter().map(why).collect();
+        let panicked =
+            |shard| (shard, format!("shard {shard} is closed on this node after a panic; see the node's log"));
+        let closed: BTreeMap<u32, String> =
+            self.relapses.panicked().map(panicked).chain(self.damaged.iter().map(why)).collect();
         self.context.closed.store(Arc::new(closed));
     }
 

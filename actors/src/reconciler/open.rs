@@ -6,7 +6,6 @@ use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use super::disk::{Condition, Loss};
-use super::relapse::Verdict;
 use super::seed::stand;
 use super::{Reconciler, Wanted, end_process, found};
 use crate::error::{Error, chain};
@@ -36,6 +35,10 @@ impl Reconciler {
     /// Begins to open what is to be open here and is not.
     pub(super) async fn open_missing(&mut self, state: &MetaState, wanted: Vec<Wanted>) {
         let now = Instant::now();
+        let is_missing = |shard| !self.replicas.contains_key(&shard) && wanted.iter().any(|w| w.shard == shard);
+        if self.relapses.clear_panics(is_missing) {
+            self.publish_closed();
+        }
         let closed = |w: &Wanted| self.damaged.get(&w.shard).is_some_and(|c| c.replica == w.replica);
         let here = |w: &Wanted| self.replicas.contains_key(&w.shard) || self.opening.contains_key(&w.shard);
         let missing: Vec<Wanted> =
@@ -81,9 +84,11 @@ impl Reconciler {
             Ok(Err(error @ Error::LaterRelease { .. })) => {
                 end_process(&self.context, &format!("the replica of shard {shard}"), &chain(&error));
             }
+            Ok(Err(error @ Error::Panicked { .. })) => self.relapsed(shard, &Failure::Panic(chain(&error))),
             Ok(Err(error)) => {
                 // Each try reads the log again, and what fails for want of files or room fails again at once.
                 let pause = self.relapses.stopped(shard, &Failure::Storage(chain(&error)), Instant::now());
+                self.publish_closed();
                 warn!(shard, error = chain(&error), ?pause, "the replica could not be opened, retrying after a pause");
             }
             Err(error) => self.relapsed(shard, &Failure::Panic(format!("opening it: {error}"))),
@@ -136,16 +141,12 @@ impl Reconciler {
         self.context.handles.store(Arc::new(handles));
     }
 
-    /// A replica has stopped by itself: it is opened again, or the process ends.
+    /// A replica has stopped by itself: it is opened again after a pause.
     pub(super) fn relapsed(&mut self, shard: u32, failure: &Failure) {
         self.counts.count_failure(failure);
         let (Failure::Storage(reason) | Failure::Panic(reason)) = failure;
-        match self.relapses.stopped(shard, failure, Instant::now()) {
-            Verdict::Reopen(pause) => {
-                let pause_ms = pause.as_millis() as u64;
-                error!(shard, reason, pause_ms, "a replica stopped by itself, opening it again after a pause");
-            }
-            Verdict::EndProcess => end_process(&self.context, &format!("the replica of shard {shard}"), reason),
-        }
+        let pause_ms = self.relapses.stopped(shard, failure, Instant::now()).as_millis() as u64;
+        error!(shard, reason, pause_ms, "a replica stopped by itself, opening it again after a pause");
+        self.publish_closed();
     }
 }

@@ -1,5 +1,6 @@
-//! What is done about a replica that stopped by itself: it is opened again after a pause that grows, and a program that
-//! panics over it again and again is ended, so that whoever supervises it starts it afresh. Pure: time is an argument.
+//! Opens a replica that stopped by itself again, after a pause that grows. Pure: time is an argument.
+//!
+//! A panic never ends the process, because one entry may cause it on all nodes.
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -9,26 +10,16 @@ use crate::shard::Failure;
 
 /// A stop so long after the one before counts as the first.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
-/// Panics in a row after which a replica is opened again; the next one ends the process.
-const PANICS_MAX: u32 = 3;
 /// Before the first reopening. Twice as long before each further one.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-
-/// What to do now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    /// Open it again after this pause.
-    Reopen(Duration),
-    /// Opening it again does not help.
-    EndProcess,
-}
 
 /// Stops in a row of one replica.
 #[derive(Clone, Copy, Debug)]
 struct Row {
     stops: u32,
-    panics: u32,
+    /// Whether the last stop was a panic, and the replica has not been open since.
+    is_down_by_panic: bool,
     last: Instant,
     open_from: Instant,
 }
@@ -40,18 +31,32 @@ pub(super) struct Relapses {
 }
 
 impl Relapses {
-    /// A shard's replica has stopped by itself.
-    pub(super) fn stopped(&mut self, shard: u32, failure: &Failure, now: Instant) -> Verdict {
-        let fresh = Row { stops: 0, panics: 0, last: now, open_from: now };
+    /// A shard's replica has stopped by itself. Returns the pause before it may be opened.
+    pub(super) fn stopped(&mut self, shard: u32, failure: &Failure, now: Instant) -> Duration {
+        let fresh = Row { stops: 0, is_down_by_panic: false, last: now, open_from: now };
         let row = self.rows.entry(shard).or_insert(fresh);
         if now.saturating_duration_since(row.last.max(row.open_from)) >= FORGIVEN_AFTER {
             *row = fresh;
         }
         let pause = PAUSE_MIN.saturating_mul(1 << row.stops.min(16)).min(PAUSE_MAX);
         row.stops += 1;
-        row.panics += u32::from(matches!(failure, Failure::Panic(_)));
+        row.is_down_by_panic = matches!(failure, Failure::Panic(_));
         (row.last, row.open_from) = (now, now + pause);
-        if row.panics > PANICS_MAX { Verdict::EndProcess } else { Verdict::Reopen(pause) }
+        pause
+    }
+
+    /// The shards that are closed because of a panic.
+    pub(super) fn panicked(&self) -> impl Iterator<Item = u32> {
+        self.rows.iter().filter(|(_, row)| row.is_down_by_panic).map(|(shard, _)| *shard)
+    }
+
+    /// Takes the shards that are open or have moved away out of [`Self::panicked`]. Returns whether there were any.
+    pub(super) fn clear_panics(&mut self, is_missing: impl Fn(u32) -> bool) -> bool {
+        let before = self.panicked().count();
+        for (shard, row) in &mut self.rows {
+            row.is_down_by_panic &= is_missing(*shard);
+        }
+        self.panicked().count() != before
     }
 
     /// Whether a shard's replica may be opened.
@@ -71,24 +76,25 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_and_the_fourth_panic_in_a_row_ends_the_process() {
+    fn pauses_grow_and_a_panic_closes_the_shard_until_it_is_open() {
         let (mut relapses, mut now) = (Relapses::default(), Instant::now());
         for (nth, pause_ms) in [250, 500, 1000].into_iter().enumerate() {
             let pause = Duration::from_millis(pause_ms);
-            assert_eq!(relapses.stopped(SHARD, &panic(), now), Verdict::Reopen(pause), "{nth}");
+            assert_eq!(relapses.stopped(SHARD, &panic(), now), pause, "{nth}");
             assert!(!relapses.may_open(SHARD, now) && relapses.may_open(SHARD + 1, now));
             now += pause;
             assert!(relapses.may_open(SHARD, now));
             now += FORGIVEN_AFTER - Duration::from_millis(1);
         }
-        assert_eq!(relapses.stopped(SHARD, &panic(), now), Verdict::EndProcess);
+        assert!(!relapses.clear_panics(|_| true) && relapses.panicked().eq([SHARD]));
+        assert!(relapses.clear_panics(|_| false) && relapses.panicked().count() == 0);
     }
 
     #[test]
     fn a_minute_without_a_stop_is_a_new_beginning() {
         let (mut relapses, mut now) = (Relapses::default(), Instant::now());
         for _ in 0..10 {
-            assert_eq!(relapses.stopped(SHARD, &panic(), now), Verdict::Reopen(PAUSE_MIN));
+            assert_eq!(relapses.stopped(SHARD, &panic(), now), PAUSE_MIN);
             now += PAUSE_MIN + FORGIVEN_AFTER;
         }
     }
@@ -99,7 +105,7 @@ mod tests {
         let failure = Failure::Storage("seal".into());
         let mut last = Duration::ZERO;
         for _ in 0..40 {
-            let Verdict::Reopen(pause) = relapses.stopped(SHARD, &failure, now) else { panic!("goes on") };
+            let pause = relapses.stopped(SHARD, &failure, now);
             assert!(pause >= last && pause <= PAUSE_MAX);
             (last, now) = (pause, now + pause);
         }

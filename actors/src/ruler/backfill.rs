@@ -171,7 +171,8 @@ impl Ruler {
         loop {
             if let Some((id, backfill)) = self.next_backfill() {
                 info!(id, tenant = backfill.tenant, "evaluating recording rules over a past time");
-                let end = self.backfill(&id, &backfill).await;
+                let end = trine_query::panics::contain_async(self.backfill(&id, &backfill)).await;
+                let end = end.unwrap_or_else(|panicked| Some((0, vec![panicked.to_string()])));
                 self.context.backfill.store(None);
                 if let Some((samples, problems)) = end {
                     info!(id, samples, ?problems, "recording rules are evaluated over a past time");
@@ -196,7 +197,7 @@ impl Ruler {
             Work::Backfill(backfill) => Some((operation.id.clone(), Backfill::clone(backfill))),
             _ => None,
         });
-        found.filter(|_| self.leads_metadata())
+        if self.leads_metadata() && !self.config.no_rules { found } else { None }
     }
 
     /// Waits while an operation is paused. Returns whether it goes on here.

@@ -85,6 +85,9 @@ impl Copier {
 
     /// Keeps one task for each tenant with rules. A task ends by itself after the last rule.
     async fn follow_tenants(self: &Arc<Self>) {
+        if self.context.config.ruler.no_rules {
+            return;
+        }
         let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, AbortHandle>::new());
         loop {
             sleep(LOOK_EVERY).await;

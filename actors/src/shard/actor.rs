@@ -13,6 +13,7 @@ use actix::{Actor, ActorContext, Addr, Context, Handler, Message};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tracing::error;
+use trine_query::panics;
 use trine_raft::{Committed, Payload, Position};
 use trine_store::shard::{
     Applied, BlockDamage, Compacted, FileError, Ledger, LogPosition, Manifest, SealJob, ShardState, ShardView,
@@ -221,6 +222,7 @@ impl ShardActor {
         ctx: &mut Context<Self>,
     ) -> Result<EntryReply, Failed> {
         let head_bytes = self.state.head_bytes();
+        panics::provoke("apply", bytes);
         match self.state.apply(position, bytes) {
             Ok(Applied::Parts(parts)) => Ok(EntryReply::Parts(parts)),
             Ok(Applied::UnknownTable) => Ok(EntryReply::UnknownTable),
@@ -291,10 +293,20 @@ impl Handler<Apply> for ShardActor {
     type Result = Result<Vec<Bytes>, Failed>;
 
     fn handle(&mut self, msg: Apply, ctx: &mut Self::Context) -> Self::Result {
-        let mut replies = Vec::with_capacity(msg.batch.len());
+        // The state may hold half of an entry after a panic, so the replica stops without publishing it.
+        panics::contain(|| self.apply_batch(msg.batch, ctx)).unwrap_or_else(|_| {
+            self.fail(Failed::Panicked, ctx);
+            Err(Failed::Panicked)
+        })
+    }
+}
+
+impl ShardActor {
+    fn apply_batch(&mut self, batch: Vec<Committed>, ctx: &mut Context<Self>) -> Result<Vec<Bytes>, Failed> {
+        let mut replies = Vec::with_capacity(batch.len());
         let mut term = 0;
         let last_compaction = self.observed.compaction();
-        for entry in msg.batch {
+        for entry in batch {
             let position = log_position(entry.position);
             term = position.term;
             let reply = match entry.payload {

@@ -32,10 +32,26 @@ pub(crate) enum WorkError {
 pub(super) enum Failed {
     #[error("entry {index} does not decode")]
     Entry { index: u64, source: codec::Error },
+    #[error("applying its log panicked")]
+    Panicked,
     #[error("compress a head")]
     Freeze { source: Arc<WorkError> },
     #[error("seal")]
     Seal { source: Arc<WorkError> },
     #[error("actor stopped")]
     Stopped,
+}
+
+impl Failed {
+    /// Whether the cause is a defect of the program, which says nothing about the replica's files.
+    pub(super) fn is_panic(&self) -> bool {
+        match self {
+            // Only a panic in a handler stops the actor of a replica that is in use.
+            Self::Panicked | Self::Stopped => true,
+            Self::Freeze { source } | Self::Seal { source } => {
+                matches!(**source, WorkError::Pool(PoolError::Broken(_)))
+            }
+            Self::Entry { .. } => false,
+        }
+    }
 }

@@ -5,6 +5,6 @@
 pub(crate) enum Failure {
     /// Its log, its files or an entry: what that means for its data is found out when it is opened.
     Storage(String),
-    /// Its raft core panicked.
+    /// Its raft core, its actor or a job of the actor panicked.
     Panic(String),
 }

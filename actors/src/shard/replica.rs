@@ -161,9 +161,15 @@ impl Replica {
         let group = match opened {
             Ok(group) => group,
             Err(error) => {
+                // A panic must never count as damage, because all replicas may meet it, and repair would replace them all.
+                let has_panicked = failed_rx.borrow().as_ref().is_some_and(Failed::is_panic);
                 stop_actor(&addr, shard).await;
                 drop((writing.acquire().await, merging.acquire().await));
-                return Err(raft_error(shard, error));
+                return Err(if has_panicked {
+                    Error::Panicked { what: "the shard's log" }
+                } else {
+                    raft_error(shard, error)
+                });
             }
         };
         joined.store(true, Ordering::Relaxed);
@@ -226,7 +232,9 @@ impl Replica {
 
     /// Why the replica can no longer follow its log, if so.
     pub(crate) fn failure(&self) -> Option<Failure> {
-        let failed = self.failed.borrow().as_ref().map(|failed| Failure::Storage(chain(failed)));
+        let failed = self.failed.borrow().as_ref().map(|failed| {
+            if failed.is_panic() { Failure::Panic(chain(failed)) } else { Failure::Storage(chain(failed)) }
+        });
         failed.or_else(|| match self.handle.group.with_status(|status| status.stopped.clone())? {
             panicked @ Stopped::Panicked => Some(Failure::Panic(panicked.to_string())),
             other @ (Stopped::Closed | Stopped::Failed(_)) => Some(Failure::Storage(other.to_string())),

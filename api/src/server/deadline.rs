@@ -1,12 +1,14 @@
 //! The last deadline of every request. Writes, queries and commands have shorter ones, whose errors name the cause.
 //!
-//! It covers the time until the answer begins, so it ends no stream.
+//! It covers the time until the answer begins, so it ends no stream. A request that panics also gets its answer here.
 use std::time::Duration;
 
 use axum::body::HttpBody;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use futures::FutureExt;
+use trine_query::panics;
 
 use crate::access::family_of;
 use crate::decode::body::BYTES_PER_SECOND_MIN;
@@ -36,7 +38,13 @@ const BODY_BYTES_MAX: u64 = 64 << 20;
 pub(super) async fn layer(State(query_timeout): State<Duration>, request: Request, next: Next) -> Response {
     let family = family_of(request.uri().path(), request.headers());
     let timeout = timeout_of(&request, query_timeout);
-    tokio::time::timeout(timeout, next.run(request)).await.unwrap_or_else(|_| {
+    let answer = panics::contain_async(async move {
+        panics::provoke("request", request.uri().query().unwrap_or_default().as_bytes());
+        next.run(request).await
+    });
+    let answer =
+        answer.map(|ended| ended.unwrap_or_else(|panicked| ApiError::Internal(panicked.to_string()).respond(family)));
+    tokio::time::timeout(timeout, answer).await.unwrap_or_else(|_| {
         let reason = format!(
             "the request has not ended within {} s, and may still take effect; see `trine admin status`, or ask another node",
             timeout.as_secs()

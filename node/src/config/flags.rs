@@ -43,6 +43,9 @@ pub(crate) struct NodeFlags {
     /// Memory budget in bytes, or with a unit such as 512MiB [default: half of the limit of the cgroup or the machine].
     #[arg(long, value_parser = size::parse)]
     pub(crate) memory_bytes: Option<u64>,
+    /// Run no rule groups, backfills, keep rules or drop rules, so that you can remove one that harms the node.
+    #[arg(long)]
+    pub(crate) no_rules: bool,
     /// Any other configuration key, as `section.key=value`. Repeatable.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,

@@ -362,11 +362,19 @@ pub(crate) struct RecoveryConfig {
     pub(crate) quarantine_s: u64,
     /// Size limit of the quarantine, in bytes. Beyond it, files of repaired damage are deleted early, oldest first.
     pub(crate) quarantine_bytes: u64,
+    /// Run no rule groups, backfills, keep rules or drop rules, so that you can remove one that harms the node.
+    pub(crate) no_rules: bool,
 }
 
 impl Default for RecoveryConfig {
     fn default() -> Self {
-        Self { fetch_bytes_per_s: 64 << 20, fetches: 2, quarantine_s: 7 * 24 * 3600, quarantine_bytes: 10 << 30 }
+        Self {
+            fetch_bytes_per_s: 64 << 20,
+            fetches: 2,
+            quarantine_s: 7 * 24 * 3600,
+            quarantine_bytes: 10 << 30,
+            no_rules: false,
+        }
     }
 }
 

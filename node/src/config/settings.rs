@@ -146,6 +146,7 @@ impl Config {
                 external_url: self.prometheus.external_url.clone(),
                 alertmanagers: self.alertmanagers()?,
                 clock: RulerClock::System,
+                no_rules: self.recovery.no_rules,
                 series_bytes_max: ApiConfig::default().series_bytes_max,
                 keeps_start_timestamps: self.metrics.start_timestamps,
             },

@@ -60,6 +60,12 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::gauge("trine_node_start_time_seconds", "Start of the process, in seconds of Unix time.", |s| {
         seconds(s.status.started_unix_ms)
     }),
+    Metric::counter("trine_node_panics_total", "Panics in this process. Each one is a defect of Trine.", |_| {
+        trine_query::panics::count() as f64
+    }),
+    Metric::gauge("trine_node_rules_off", "1 if the node runs with `recovery.no_rules`, otherwise 0.", |s| {
+        flag(s.cluster.ruler_config().no_rules)
+    }),
     Metric::gauge("trine_node_memory_bytes", "Resident memory of the process, in bytes.", |s| {
         s.status.memory_bytes as f64
     }),
@@ -342,8 +348,7 @@ const METRICS: &[Metric<Snapshot>] = &[
         Counter,
         "trine_raft_replicas_reopened_total",
         &[("cause", "storage, panic")],
-        "Replicas that stopped because of an error and were opened again. The process ends with status 70 after the fourth \
-         panic in a row.",
+        "Replicas that stopped because of an error and were opened again.",
         |s| s.cluster.reopened().map(|(cause, count)| reading([cause], count)).into(),
     ),
     // Damage, and the way back.

@@ -145,9 +145,12 @@ impl<'a> Dropper<'a> {
         let found = search.map_or(RuleBits::MAX, |(needles, stride)| needles.find(line.text, stride));
         let stream = (line.stream, rules.is_named);
         let rule = rules.first(found, |at| {
-            let (rule, stages) = (&set.rules[at].rule, set.rules[at].stages.as_ref());
+            let rule = &set.rules[at].rule;
             rule.applies_in((time_ms, time_ms))
-                && stages.is_some_and(|s| s.passes(stream, line.text, metadata.clone(), &mut self.buffers))
+                && set.rules[at].passes(|stages| {
+                    crate::panics::provoke("drop", line.text.as_bytes());
+                    stages.passes(stream, line.text, metadata.clone(), &mut self.buffers)
+                })
                 && (rule.keep_ppm == 0 || lot(line, metadata.clone()) >= rule.keep_ppm)
         });
         self.count(rule, line.text.len() as u64)

@@ -19,6 +19,7 @@ use super::status::{AlertingStatus, GroupStatus, Health, RuleStatus};
 use super::waves::waves;
 use crate::go::template::{self, AlertScope, Queries, QuerySample};
 use crate::memory::Account;
+use crate::panics;
 use crate::scatter::{QueryContext, Scatter};
 
 /// Rules of a group that are evaluated at once.
@@ -218,7 +219,8 @@ impl PlannedGroup {
         let started = Instant::now();
         before.charge.open(&around.state_memory);
         let bytes_before = state_bytes(&before.alerts, &before.written);
-        let results = self.results(rule, &before, (evaluation_ms, time_ms), hold, around).await;
+        let results = panics::contain_async(self.results(rule, &before, (evaluation_ms, time_ms), hold, around)).await;
+        let results = results.unwrap_or_else(|panicked| Err(Failure::lasting(panicked.to_string())));
         let results = results.and_then(|(samples, alerts)| {
             let written: BTreeSet<Labels> = samples.iter().map(|sample| sample.labels.clone()).collect();
             let bytes = state_bytes(&alerts, &written);
@@ -257,6 +259,7 @@ impl PlannedGroup {
         hold: Hold,
         around: &Surroundings,
     ) -> Result<(Vec<Sample>, Alerts), Failure> {
+        panics::provoke("rule", rule.expr.as_bytes());
         let scatter: Arc<dyn Scatter> = around.overlay.clone();
         let found = expression::evaluate(self.language, &scatter, &around.query(), &rule.expr, time_ms).await;
         let found = found.map_err(|error| {

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{error, warn};
 use trine_query::savings::KeepRule;
-use trine_query::{Error, Result};
+use trine_query::{Error, Result, panics};
 
 use super::copy::{Leniency, is_too_large, passing};
 use super::position::{self, Saved};
@@ -106,7 +106,8 @@ impl Drive {
         let steps = self.plan(meta, rules, due);
         for (step, rules) in &steps {
             let _turn = self.copier.turns.acquire().await;
-            let outcome = self.copy(step, rules, horizon_ms).await;
+            let outcome = panics::contain_async(self.copy(step, rules, horizon_ms)).await;
+            let outcome = outcome.unwrap_or_else(|panicked| Err(panicked.into()));
             let mut saves = Vec::new();
             for rule in rules {
                 for shard in &step.shards {

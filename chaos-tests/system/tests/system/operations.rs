@@ -4,6 +4,7 @@ mod backups;
 mod client;
 mod deadlines;
 mod expiry;
+mod panics;
 mod recovery;
 mod settings;
 mod stops;
