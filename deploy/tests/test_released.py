@@ -1,4 +1,4 @@
-"""Values of chart 0.2.0 give the same ports, names and volumes today."""
+"""Values of earlier charts give the same ports, names and volumes today."""
 
 import pathlib
 import shutil
@@ -44,6 +44,17 @@ class Released(unittest.TestCase):
                     is_renamed = kind.startswith("ClusterRole") or name.endswith("-monitor-secrets")
                     self.assertEqual(now.pop((kind, namespace, f"{name}:{NAMESPACE}" if is_renamed else name)), before, name)
                 self.assertLessEqual(set(now), {("Secret", NAMESPACE, "trine-generated-key")})
+
+    def test_the_values_of_0_3_0_keep_ports_names_and_volumes(self) -> None:
+        old = released("helm", "0.3.0")
+        reusing = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "chart")
+        shutil.copytree(CHART, reusing)
+        shutil.copy(old / "values.yaml", reusing)
+        for file in [old / "values.yaml", *released("tests/values", "0.3.0").iterdir()]:
+            before = by_name(render(load(file), chart=old))
+            for chart in [CHART, reusing]:
+                with self.subTest(file.name, chart=chart):
+                    self.assertEqual(by_name(render(load(file), chart=chart)), before)
 
     def test_the_image_of_0_2_0_gets_the_pods_of_its_own_chart(self) -> None:
         values = {"image": {"tag": "0.2.0"}, "access": {"mode": "observe"}}

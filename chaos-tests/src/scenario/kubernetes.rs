@@ -25,9 +25,9 @@ const TEST_VALUES: &str = "--set podAntiAffinity=soft,resources.requests.cpu=200
 pub enum Story {
     /// Installs with tokens and TLS. Then restarts, scales, rolls back, drains a machine, and deletes a pod with its volume.
     Verbs,
-    /// Installs 0.2.0 with its own chart, and upgrades.
+    /// Installs 0.3.0 with its own chart, and upgrades.
     Upgrade,
-    /// Upgrades 0.2.0 and adds two pods. Then rolls both back.
+    /// Upgrades 0.3.0 and adds two pods. Then rolls both back.
     WayBack,
     /// Scales up on the volume of a node that the cluster has forgotten.
     OldVolume,
@@ -55,7 +55,7 @@ pub fn launch(story: Story) -> Result<bool> {
     let mut command = Command::new(Path::new(ROOT).join("chaos-tests/kubernetes/cluster"));
     command.arg(state.path()).arg(format!("new={}", binary::path()?.display()));
     if matches!(story, Story::Upgrade | Story::WayBack) {
-        let reason = "the binary of 0.2.0 is missing; set TRINE_SHARED".to_owned();
+        let reason = "the binary of 0.3.0 is missing; set TRINE_SHARED".to_owned();
         let old = unpack(&format!("compat/{}", upgrade::COMMIT), state.path())?.ok_or(Error::Build { reason })?;
         command.arg(format!("old={}", old.display()));
     }

@@ -25,21 +25,22 @@ const REQUESTS: u64 = 10;
 /// Folders of the earlier releases among the outside corpora.
 const FIRST_RELEASE: &str = "compat/42cce53";
 const SECOND_RELEASE: &str = "compat/cb88b90";
+const THIRD_RELEASE: &str = "compat/bf3cd5f";
 
-/// From release 0.2.0 to this one. Clients of the nodes that stay notice nothing, and every fact is there once.
+/// From release 0.3.0 to this one. Clients of the nodes that stay notice nothing, and every fact is there once.
 pub async fn upgrade(settings: Settings) -> Result<Report> {
     // Every gate runs the short form. `upgrade_from_first` takes the same step with the product's defaults.
     let mut options = settings.pick(Options::nodes(3), Options::as_shipped(5));
     // With and without encryption, by the seed.
     options.surroundings.is_open = settings.seed.is_multiple_of(2);
-    through("upgrade", settings, &[SECOND_RELEASE], options).await
+    through("upgrade", settings, &[THIRD_RELEASE], options).await
 }
 
-/// The same from release 0.1.0 to 0.2.0, which is finalised, and on to this one.
+/// The same from release 0.1.0 through each later one. Each upgrade is finalised.
 pub async fn upgrade_from_first(settings: Settings) -> Result<Report> {
     let mut options = Options::as_shipped(settings.pick(3, 5));
     options.surroundings.is_open = !settings.seed.is_multiple_of(2);
-    through("upgrade_from_first", settings, &[FIRST_RELEASE, SECOND_RELEASE], options).await
+    through("upgrade_from_first", settings, &[FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE], options).await
 }
 
 /// Founds a cluster with the first of the `earlier` releases, and upgrades it through the others to this one.

@@ -1,6 +1,4 @@
-//! A release of 0.2.0's chart is upgraded by a plain `helm upgrade`.
-use std::time::Duration;
-
+//! A release of 0.3.0's chart is upgraded by a plain `helm upgrade`.
 use trine_store::level::Level;
 
 use super::TEST_VALUES;
@@ -8,16 +6,15 @@ use super::load::Load;
 use super::shell::Shell;
 use crate::error::Result;
 use crate::scenario::check::require;
-use crate::wait;
 
-/// Commit of 0.2.0.
-pub(super) const COMMIT: &str = "cb88b90";
+/// Commit of 0.3.0.
+pub(super) const COMMIT: &str = "bf3cd5f";
 
 pub(super) async fn play(shell: &Shell) -> Result<()> {
     let values = install_old(shell).await?;
     let mut load = Load::connect(shell, None).await?;
 
-    load.step("0.2.0 alone", 3, "true").await?;
+    load.step("0.3.0 alone", 3, "true").await?;
     load.step("helm upgrade", 3, &format!(r#"helm4 upgrade trine "$CHART" {values} --set image.tag=new"#)).await?;
     load.step("finalize", 3, "kubectl exec trine-0 -- trine admin upgrade finalize").await?;
     let upgrade = load.ask("/admin/v1/upgrade").await?;
@@ -33,24 +30,18 @@ pub(super) async fn go_back(shell: &Shell) -> Result<()> {
 
     let upgrade = format!(r#"helm4 upgrade trine "$CHART" {values} --set image.tag=new,replicaCount=5"#);
     load.step("helm upgrade to 5", 5, &upgrade).await?;
-    load.step("helm rollback to 3 of 0.2.0", 3, "helm4 rollback trine 1").await?;
-    // The ledger of 0.2.0 asks drained nodes too. A leader that has never seen them forgets them after 20 s.
-    wait::until("the cluster to forget the drained nodes", Duration::from_secs(60), || async {
-        let nodes = load.ask("/admin/v1/nodes").await.map_err(|error| error.to_string())?;
-        if nodes.as_array().is_some_and(|nodes| nodes.len() == 3) { Ok(()) } else { Err(nodes.to_string()) }
-    })
-    .await?;
+    load.step("helm rollback to 3 of 0.3.0", 3, "helm4 rollback trine 1").await?;
     load.check_data().await?;
     load.finish()
 }
 
 /// Returns the values of the release, without the image.
 async fn install_old(shell: &Shell) -> Result<String> {
-    // A retention starts the Job, which Helm waits for. The cluster has no key, and the new pods must not bring one.
+    // A retention starts the Job, which Helm waits for. The new pods must take over the generated key.
     let values = format!("{TEST_VALUES} --set retention.logs=40d");
     shell.run(&format!(r#"git -C "$ROOT" archive {COMMIT} deploy/helm | tar -x"#)).await?;
     shell
-        .timed("helm install of 0.2.0", &format!("helm4 install trine deploy/helm {values} --set image.tag=old --wait"))
+        .timed("helm install of 0.3.0", &format!("helm4 install trine deploy/helm {values} --set image.tag=old --wait"))
         .await?;
     Ok(values)
 }

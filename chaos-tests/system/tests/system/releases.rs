@@ -12,14 +12,20 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
+use trine_store::level::Level;
 use trine_test_kit::{Turn, binary, output_of, until_blocking};
 
-use self::kept::{Kept, Nodes};
+use self::kept::{Kept, Nodes, TIER_ANSWERS};
 use crate::peers::deleted_traces::{push_spans, until_deletions};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// A time between the two kept backups.
 const RESTORE_AT: &str = "2026-12-04T12:38:31Z";
+
+/// The words with which a finalised cluster refuses a node of an earlier release.
+fn below_level() -> String {
+    format!("does not know feature level {}", Level::NEWEST.number())
+}
 
 /// Returns the nodes, which keep the level of their data.
 async fn open_whole(kept: &Kept, archive: &str) -> Nodes {
@@ -60,6 +66,38 @@ async fn data_of_three_nodes_of_the_first_release_opens_whole() {
 async fn data_of_three_nodes_of_the_second_release_opens_whole() {
     let Some(kept) = Kept::of_second_release() else { return };
     open_whole(&kept, "three-nodes").await;
+}
+
+#[tokio::test]
+async fn data_of_one_node_of_the_third_release_opens_whole() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    open_whole_and_rise(&kept).await;
+}
+
+#[tokio::test]
+async fn data_of_three_nodes_of_the_third_release_opens_whole() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    open_whole(&kept, "three-nodes").await;
+}
+
+#[tokio::test]
+async fn the_tier_of_three_nodes_of_the_third_release_opens_whole() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    let nodes = open_whole(&kept, "tier").await;
+    nodes.finalize(1).await;
+    kept.ask(&nodes, "tier-answers.jsonl").unwrap();
+}
+
+#[tokio::test]
+async fn a_cluster_is_rebuilt_from_the_bucket_of_the_third_release() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    kept.unpack("tier", dir.path());
+    let bucket = format!("file://{}/bucket", dir.path().display());
+    let mut nodes = Nodes::found(&[&binary()]);
+    nodes.set(1, &[&format!("object_store.url={bucket}")]);
+    nodes.restart(1).await;
+    restore(&kept, &nodes, &bucket, "", &TIER_ANSWERS);
 }
 
 #[test]
@@ -104,31 +142,57 @@ async fn deletions_of_traces_and_saving_rules_wait_for_the_end_of_the_upgrade() 
     assert_eq!(nodes.http(1).get_with("/api/traces/1", &[], &[("x-scope-orgid", "a")]).await.status, 404);
 }
 
-#[test]
-fn a_backup_of_the_second_release_is_restored() {
-    let Some(kept) = Kept::of_second_release() else { return };
+/// Verifies and restores a backup, and checks the answers of some files besides the usual ones.
+fn restore(kept: &Kept, nodes: &Nodes, from: &str, flags: &str, answers: &[&str]) {
+    nodes.run(&format!("backup verify --from {from}")).unwrap();
+    nodes.run(format!("backup restore --from {from} {flags}").trim_end()).unwrap();
+    nodes.run("backup confirm").unwrap();
+    for file in answers {
+        // Restored settings and tokens are in force a moment later.
+        until_blocking(file, TIMEOUT, || kept.ask(nodes, file));
+    }
+    kept.check(nodes);
+}
+
+fn restore_backup(kept: &Kept) {
     let dir = tempfile::tempdir().unwrap();
     kept.unpack("backup", dir.path());
-    let (nodes, from) = (Nodes::found(&[&binary()]), dir.path().join("backup"));
-    nodes.run(&format!("backup verify --from {}", from.display())).unwrap();
-    nodes.run(&format!("backup restore --from {} --at {RESTORE_AT}", from.display())).unwrap();
-    nodes.run("backup confirm").unwrap();
-    // Restored settings and tokens are in force a moment later.
-    until_blocking("the answers of the restored time", TIMEOUT, || kept.ask(&nodes, "backup-answers.jsonl"));
-    kept.check(&nodes);
+    let from = format!("{}/backup", dir.path().display());
+    restore(kept, &Nodes::found(&[&binary()]), &from, &format!("--at {RESTORE_AT}"), &["backup-answers.jsonl"]);
 }
 
 #[test]
-fn the_agent_takes_over_the_state_of_the_second_release() {
+fn a_backup_of_the_second_release_is_restored() {
     let Some(kept) = Kept::of_second_release() else { return };
+    restore_backup(&kept);
+}
+
+#[test]
+fn a_backup_of_the_third_release_is_restored() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    restore_backup(&kept);
+}
+
+#[test]
+fn the_agent_takes_over_the_state_of_earlier_releases() {
     let _turn = Turn::take_blocking(1);
-    output_of(Command::new(kept.script("agent.py")).arg(binary()).arg(&kept.folder));
+    for kept in [Kept::of_second_release(), Kept::of_third_release()].into_iter().flatten() {
+        output_of(Command::new(kept.script("agent.py")).arg(binary()).arg(&kept.folder));
+    }
+}
+
+#[test]
+fn the_chart_has_all_values_of_the_third_release() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/helm");
+    output_of(Command::new(kept.script("chart.py")).arg(chart).arg(kept.folder.join("chart-values.txt")));
 }
 
 #[test]
 fn no_interface_of_an_earlier_release_is_missing() {
-    let (Some(first), Some(second)) = (Kept::of_first_release(), Kept::of_second_release()) else { return };
-    let lists = [&first, &second].map(|kept| std::fs::read_to_string(kept.folder.join("interfaces.txt")).unwrap());
+    let releases = [Kept::of_first_release(), Kept::of_second_release(), Kept::of_third_release()];
+    let [Some(first), Some(second), Some(third)] = &releases else { return };
+    let lists = [first, second, third].map(|kept| std::fs::read_to_string(kept.folder.join("interfaces.txt")).unwrap());
     let all: BTreeSet<&str> = lists.iter().flat_map(|list| list.lines()).collect();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, Vec::from_iter(all).join("\n")).unwrap();

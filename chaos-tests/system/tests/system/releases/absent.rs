@@ -3,9 +3,9 @@ use serde_json::Value;
 use trine_store::level::Level;
 use trine_test_kit::{binary, until, until_blocking};
 
-use super::TIMEOUT;
 use super::back::{check_all, write_all};
 use super::kept::{Kept, Nodes};
+use super::{TIMEOUT, below_level};
 
 /// Loses the disks of two nodes, and recovers the metadata on the first one with today's build. Returns the cluster's id.
 async fn lose_majority(nodes: &mut Nodes) -> String {
@@ -89,8 +89,8 @@ async fn a_majority_that_is_lost_at_level_1_is_recovered() {
 }
 
 #[tokio::test]
-async fn a_majority_that_is_lost_during_the_upgrade_from_the_second_release_is_recovered() {
-    let Some(kept) = Kept::of_second_release() else { return };
+async fn a_majority_that_is_lost_during_the_upgrade_from_the_third_release_is_recovered() {
+    let Some(kept) = Kept::of_third_release() else { return };
     let old = kept.binary();
     let mut nodes = Nodes::found(&[&old, &old, &old]);
     nodes.settle().await;
@@ -112,14 +112,14 @@ async fn a_majority_that_is_lost_during_the_upgrade_from_the_second_release_is_r
 
 #[tokio::test]
 async fn a_drained_node_is_not_missed_and_returns_only_with_the_new_release() {
-    let Some(kept) = Kept::of_second_release() else { return };
+    let Some(kept) = Kept::of_third_release() else { return };
     let (old, today) = (kept.binary(), binary());
     let mut nodes = Nodes::found(&[&today, &today, &today, &old]);
     nodes.settle().await;
     until_blocking("settings", TIMEOUT, || nodes.run("admin settings"));
     nodes.run("admin drain node-4 --watch").unwrap();
     let refusal = nodes.run("admin upgrade finalize --lost node-4").unwrap_err();
-    assert!(refusal.contains("node-4 runs 0.2.0"), "a node that answers counts: {refusal}");
+    assert!(refusal.contains("node-4 runs 0.3.0"), "a node that answers counts: {refusal}");
     nodes.program(4).stop().await;
 
     let status = nodes.run("admin status").unwrap();
@@ -138,7 +138,7 @@ async fn a_drained_node_is_not_missed_and_returns_only_with_the_new_release() {
     }
 
     let log = nodes.fail(4, &old).await;
-    assert!(log.contains("does not know feature level 3"), "{log}");
+    assert!(log.contains(&below_level()), "{log}");
     nodes.replace(4, &today).await;
     nodes.wait_level(Level::NEWEST).await;
 }

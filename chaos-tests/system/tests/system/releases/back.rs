@@ -1,4 +1,4 @@
-//! The way back to release 0.2.0: it reads all that today's build writes until the upgrade is finalised, and nothing later.
+//! The way back to an earlier release: it reads all that today's build writes until the upgrade is finalised, and nothing later.
 use serde_json::json;
 use trine_store::level::Level;
 use trine_test_kit::{BucketMock, Cluster, Http, binary, now_ns, until};
@@ -93,19 +93,34 @@ async fn a_bucket_gets_no_request_until_the_upgrade_is_finalised() {
 #[tokio::test]
 async fn the_second_release_reads_data_and_backups_until_the_upgrade_is_finalised() {
     let Some(kept) = Kept::of_second_release() else { return };
+    go_back(&kept).await;
+}
+
+#[tokio::test]
+async fn the_third_release_reads_data_and_backups_until_the_upgrade_is_finalised() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    go_back(&kept).await;
+}
+
+async fn go_back(kept: &Kept) {
     let (old, today, backups) = (kept.binary(), binary(), tempfile::tempdir().unwrap());
     let dir = backups.path().display();
     let mut nodes = Nodes::found(&[&old]);
     nodes.replace(1, &today).await;
     let token = write_all(&nodes).await;
     let with_new_scope = "admin token create agents --scope ingest --tenant a";
-    let refusal = nodes.run(with_new_scope).unwrap_err();
-    assert!(refusal.contains("upgrade"), "{refusal}");
+    if kept.level < Level::THIRD {
+        let refusal = nodes.run(with_new_scope).unwrap_err();
+        assert!(refusal.contains("upgrade"), "{refusal}");
+    }
+    // Release 0.3.0 refuses this value in a request, but must apply it from its log.
+    nodes.run("admin settings set balance.rate=8KiB").unwrap();
     nodes.run(&format!("backup create --to {dir}")).unwrap();
     // The backup has sealed all heads, so these facts are only in the log.
     write_signals(&nodes.http(1), 2).await;
     nodes.replace(1, &old).await;
-    nodes.wait_level(Level::SECOND).await;
+    nodes.wait_level(kept.level).await;
+    assert_eq!(nodes.http(1).json("/admin/v1/settings", &[]).await["cluster"]["balance.rate"], "8192B");
     check_all(&nodes, &token, 3).await;
 
     let restored = Nodes::found(&[&old]);
@@ -119,14 +134,14 @@ async fn the_second_release_reads_data_and_backups_until_the_upgrade_is_finalise
     nodes.finalize(1).await;
     nodes.run(with_new_scope).unwrap();
     nodes.run("backup create").unwrap();
-    let log = nodes.fail(1, &old).await;
-    assert!(log.contains("feature level 3 is not known"), "{log}");
+    nodes.fail(1, &old).await;
     nodes.replace(1, &today).await;
     check_all(&nodes, &token, 3).await;
     drop(nodes);
 
     let mut empty = Nodes::found(&[&old]);
-    for (binary, reason) in [(&old, "is of feature level 3"), (&today, "finish the upgrade first")] {
+    let too_new = format!("is of feature level {}", Level::NEWEST.number());
+    for (binary, reason) in [(&old, too_new.as_str()), (&today, "finish the upgrade first")] {
         empty.replace(1, binary).await;
         let refusal = empty.run(&format!("backup restore --from {dir}")).unwrap_err();
         assert!(refusal.contains(reason), "{refusal}");

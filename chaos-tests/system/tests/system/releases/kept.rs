@@ -11,6 +11,9 @@ use trine_test_kit::{
 
 use super::TIMEOUT;
 
+/// Files that hold for the archive `tier`, besides `answers.jsonl`.
+pub(super) const TIER_ANSWERS: [&str; 2] = ["three-nodes-tokens.jsonl", "tier-answers.jsonl"];
+
 /// The folder of a release in `compat`, with the scripts beside it.
 #[derive(Debug)]
 pub(crate) struct Kept {
@@ -34,6 +37,11 @@ impl Kept {
     /// Release 0.3.0.
     pub(crate) fn of_third_release() -> Option<Self> {
         Self::find("compat/bf3cd5f", Level::THIRD)
+    }
+
+    /// The number of the release, such as `0.3.0`.
+    pub(super) fn release(&self) -> String {
+        format!("0.{}.0", self.level.number())
     }
 
     fn find(path: &str, level: Level) -> Option<Self> {
@@ -71,9 +79,14 @@ impl Kept {
 
     /// Asks everything that is known of the data and of the archive's tokens. Panics with the answers that differ.
     pub(super) fn check(&self, nodes: &Nodes) {
-        let tokens = nodes.archive.iter().filter(|_| self.level >= Level::SECOND);
-        for file in tokens.map(|archive| format!("{archive}-tokens.jsonl")).chain(["answers.jsonl".to_owned()]) {
-            self.ask(nodes, &file).unwrap_or_else(|differences| panic!("{file}: {differences}"));
+        let more: &[&str] = match nodes.archive.as_deref() {
+            Some("tier") => &TIER_ANSWERS,
+            Some("one-node") if self.level >= Level::SECOND => &["one-node-tokens.jsonl"],
+            Some("three-nodes") if self.level >= Level::SECOND => &["three-nodes-tokens.jsonl"],
+            _ => &[],
+        };
+        for file in more.iter().chain(&["answers.jsonl"]) {
+            self.ask(nodes, file).unwrap_or_else(|differences| panic!("{file}: {differences}"));
         }
     }
 }
@@ -119,7 +132,10 @@ impl Nodes {
             let command =
                 NodeCommand::new(binary, &name, folder.join("data")).at(addresses[n]).join(&seeds, seeds.len());
             match data {
-                Some(_) => command.args(&["--config", folder.join("trine.toml").to_str().unwrap()]),
+                // The stored path of the bucket is relative to the node's folder.
+                Some(_) => {
+                    command.below(&["env", "--chdir", folder.to_str().unwrap()]).args(&["--config", "trine.toml"])
+                }
                 None => command,
             }
         };
@@ -180,6 +196,11 @@ impl Nodes {
     pub(super) async fn restart(&mut self, node: usize) {
         let binary = self.commands[node - 1].binary.clone();
         self.replace(node, &binary).await;
+    }
+
+    /// Gives a node more settings from its next start on.
+    pub(super) fn set(&mut self, node: usize, settings: &[&str]) {
+        self.commands[node - 1].set(settings);
     }
 
     /// Restarts a node with another binary.

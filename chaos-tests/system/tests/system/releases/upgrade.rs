@@ -1,4 +1,4 @@
-//! Clusters with nodes of release 0.2.0 and of today's: each node can go back until the upgrade is finalised.
+//! Clusters with nodes of an earlier release and of today's: each node can go back until the upgrade is finalised.
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -7,9 +7,9 @@ use trine_store::level::Level;
 use trine_test_kit::{binary, until, until_blocking};
 
 use super::kept::{Kept, Nodes};
-use super::{TIMEOUT, refused};
+use super::{TIMEOUT, below_level, refused};
 
-const LAST_OLD_NODE: &str = "upgrade first: node-3 runs 0.2.0";
+const LAST_OLD_NODE: &str = "upgrade first: node-3 runs";
 
 /// Settings belong to level 2. The new nodes refuse them alike, whichever release leads the metadata.
 async fn settings_are_refused(nodes: &Nodes) {
@@ -57,9 +57,10 @@ fn a_backup_is_made_together(nodes: &Nodes, old: &Path) {
     verifying.run(&format!("backup verify --from {}", dir.path().display())).unwrap();
 }
 
-/// Moves the three nodes of `kept` from release 0.2.0 to today's, with one step back.
-async fn upgrade(kept: &Kept, second: &Kept) {
-    let (old, today) = (second.binary(), binary());
+/// Moves the three nodes of `kept` from the release `from` to today's, with one step back.
+async fn upgrade(kept: &Kept, from: &Kept) {
+    let (old, today) = (from.binary(), binary());
+    let last_old_node = format!("{LAST_OLD_NODE} {}", from.release());
     let mut nodes = Nodes::start(kept, "three-nodes", &old);
     for node in [1, 2] {
         nodes.replace(node, &today).await;
@@ -68,7 +69,7 @@ async fn upgrade(kept: &Kept, second: &Kept) {
     until("the refusal that names the last old node", TIMEOUT, || async {
         let refused = nodes.try_finalize(1).await;
         assert_eq!(refused.status, 409, "{}", refused.text());
-        if refused.text().contains(LAST_OLD_NODE) { Ok(()) } else { Err(refused.text()) }
+        if refused.text().contains(&last_old_node) { Ok(()) } else { Err(refused.text()) }
     })
     .await;
     if kept.level == Level::FIRST {
@@ -92,6 +93,10 @@ async fn upgrade(kept: &Kept, second: &Kept) {
             let settings = http.try_json("/admin/v1/settings", &[]).await?;
             settings["cluster"].get("remote_write.enabled").cloned().ok_or(settings.to_string())
         });
+        if kept.level >= Level::THIRD {
+            assert_eq!(forwarding.await, "true", "a cluster of 0.3.0 keeps its defaults");
+            continue;
+        }
         assert_eq!(forwarding.await, "false", "0.2.0 has ignored remote_write");
         let filtered = http.get("/api/v1/query", &[("query", "up{__promql__=`x`}")]).await.text();
         assert!(filtered.contains(r#""result":[]"#), "{filtered}");
@@ -109,6 +114,12 @@ async fn upgrade(kept: &Kept, second: &Kept) {
 
 #[tokio::test]
 async fn an_upgrade_can_be_taken_back_until_it_is_finalised() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    upgrade(&kept, &kept).await;
+}
+
+#[tokio::test]
+async fn an_upgrade_may_skip_the_third_release() {
     let Some(kept) = Kept::of_second_release() else { return };
     upgrade(&kept, &kept).await;
 }
@@ -122,7 +133,7 @@ async fn a_cluster_at_level_1_refuses_later_features_until_it_is_finalised() {
 /// Every node refuses a request with the same status, whichever release it runs and whichever the leader of the metadata.
 #[tokio::test]
 async fn both_releases_work_in_one_cluster() {
-    let Some(kept) = Kept::of_second_release() else { return };
+    let Some(kept) = Kept::of_third_release() else { return };
     let today = binary();
     let mut nodes = Nodes::start(&kept, "three-nodes", &kept.binary());
     nodes.replace(2, &today).await;
@@ -145,17 +156,17 @@ async fn both_releases_work_in_one_cluster() {
 }
 
 #[tokio::test]
-async fn founders_of_both_releases_begin_at_level_2_and_level_3_refuses_an_old_node() {
-    let Some(kept) = Kept::of_second_release() else { return };
+async fn founders_of_both_releases_begin_at_the_old_level_and_the_new_one_refuses_an_old_node() {
+    let Some(kept) = Kept::of_third_release() else { return };
     let (old, today) = (kept.binary(), binary());
     let mut nodes = Nodes::found(&[&today, &today, &old]);
-    nodes.wait_level(Level::SECOND).await;
+    nodes.wait_level(kept.level).await;
     nodes.replace(3, &today).await;
     nodes.finalize(1).await;
     let newcomer = nodes.spawn_newcomer(&old);
     until_blocking("the reason in the old node's log", TIMEOUT, || {
         let log = newcomer.log();
-        if log.contains("does not know feature level 3") { Ok(()) } else { Err(log) }
+        if log.contains(&below_level()) { Ok(()) } else { Err(log) }
     });
     let listed = nodes.http(1).json("/admin/v1/upgrade", &[]).await;
     assert_eq!(listed["nodes"].as_array().unwrap().len(), 3, "{listed}");
