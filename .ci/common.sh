@@ -4,6 +4,10 @@
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export PATH="$PWD/target/tools/bin:$PATH:/usr/sbin:/sbin"
 times=''
+# shellcheck source=.ci/cache.sh
+. .ci/cache.sh
+# shellcheck source=.ci/slices.sh
+. .ci/slices.sh
 
 fail() {
   echo "error: $1" >&2
@@ -45,13 +49,6 @@ tier_rows() {
 
 slices() {
   tier_rows | awk '$1 ~ /^slice-/ {print $1}' | sort -uV
-}
-
-# The slice of this commit, or the one that TRINE_SLICE names by its number.
-slice_of_commit() {
-  local slice=slice-${TRINE_SLICE:-$(($(git rev-list --count HEAD) % $(slices | wc -l) + 1))}
-  grep -qxF "$slice" <<<"$(slices)" || fail "TRINE_SLICE must be a number from 1 to $(slices | wc -l)"
-  echo "$slice"
 }
 
 # filter_of TEST…: nextest's filter for these tests and modules.
