@@ -173,6 +173,11 @@ impl Api {
         self.ingest().retention_ms(tenant, signal).unwrap_or_else(|| self.config().retention_ms_of(tenant))
     }
 
+    /// The Unix ms by which writes are too old. Clients do not retry those, so it follows no unconfirmed jump ahead.
+    pub(crate) fn expiry_now_ms(&self) -> i64 {
+        self.now_ms().min(self.ingest().trusted_ms())
+    }
+
     pub(crate) fn budget(&self) -> &Budget {
         &self.0.budget
     }

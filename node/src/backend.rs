@@ -127,6 +127,10 @@ impl Ingest for ClusterBackend {
         self.cluster.room_from_ms(signal)
     }
 
+    fn trusted_ms(&self) -> i64 {
+        self.cluster.trusted_ms().cast_signed()
+    }
+
     fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
         self.cluster.expired_before_ms(tenant, signal)
     }

@@ -26,6 +26,11 @@ impl Cluster {
         super::roll_call::by_name(self.ask_nodes(ask).await)
     }
 
+    /// This node's time in Unix ms, without any unconfirmed jump ahead.
+    pub fn trusted_ms(&self) -> u64 {
+        self.context.clocks.trusted_ms()
+    }
+
     /// The state of this node.
     pub fn expiry(&self) -> ExpiryReply {
         state(&self.context, &self.services)

@@ -316,7 +316,7 @@ impl Reconciler {
                 let is_replicated = shard.is_some_and(|shard| shard.replicas.len() > 1 && shard.leaving.is_empty());
                 if is_wiping && is_replicated { 0 } else { config.quarantine_keep_ms }
             };
-            self.context.healing.sweep(unix_ms(), keep_ms, config.quarantine_bytes_max);
+            self.context.healing.sweep(self.context.clocks.trusted_ms(), keep_ms, config.quarantine_bytes_max);
         }
     }
 }

@@ -48,6 +48,11 @@ pub trait Ingest: Send + Sync + 'static {
         i64::MIN
     }
 
+    /// This node's time in Unix ms, without any unconfirmed jump ahead.
+    fn trusted_ms(&self) -> i64 {
+        i64::MAX
+    }
+
     /// Returns the oldest time in ms at which a new fact would be seen, apart from the retention.
     fn kept_from_ms(&self, tenant: &str, signal: Signal) -> i64 {
         self.room_from_ms(signal).max(self.expired_before_ms(tenant, signal))

@@ -57,9 +57,9 @@ pub(crate) struct EntryLimits {
 impl EntryLimits {
     /// For what is received of a tenant now.
     pub(crate) fn of_tenant(api: &Api, tenant: &str) -> Self {
-        let expired = expired_before_ms(api.retention_ms(tenant, Signal::Logs), api.now_ms());
+        let expired = expired_before_ms(api.retention_ms(tenant, Signal::Logs), api.expiry_now_ms());
         let own = api.limits_of(tenant);
-        let too_old = expired_before_ms(i64::try_from(own.line_age_ms).unwrap_or(i64::MAX), api.now_ms());
+        let too_old = expired_before_ms(i64::try_from(own.line_age_ms).unwrap_or(i64::MAX), api.expiry_now_ms());
         let oldest_ms = expired.max(too_old).max(api.ingest().kept_from_ms(tenant, Signal::Logs));
         let limits = Self::new(&api.config_of(tenant), api.now_ns(), api.ingest().spreads());
         let newest_ns = match own.line_future_ms {

@@ -30,7 +30,7 @@ impl WriteLimits {
     /// Limits for what is received of a tenant now.
     pub(crate) fn of_tenant(api: &Api, tenant: &str) -> Self {
         let (config, now_ms) = (api.config(), api.now_ms());
-        let expired = expired_before_ms(api.retention_ms(tenant, Signal::Metrics), now_ms);
+        let expired = expired_before_ms(api.retention_ms(tenant, Signal::Metrics), api.expiry_now_ms());
         let oldest_ms = expired.max(api.ingest().kept_from_ms(tenant, Signal::Metrics));
         Self {
             oldest_ms,

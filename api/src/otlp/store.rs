@@ -44,7 +44,7 @@ pub(crate) async fn traces(
     api.registry().count_tenant(&tenant, TenantCount { spans, ..TenantCount::default() });
     let decoded = decode_off_thread(bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
-        let expired = expired_before_ms(decoder.retention_ms(&tenant, Signal::Traces), decoder.now_ms());
+        let expired = expired_before_ms(decoder.retention_ms(&tenant, Signal::Traces), decoder.expiry_now_ms());
         let oldest_ms = expired.max(decoder.ingest().kept_from_ms(&tenant, Signal::Traces));
         let limits = trace::SpanLimits {
             attribute_bytes: decoder.config().span_attribute_bytes_max,

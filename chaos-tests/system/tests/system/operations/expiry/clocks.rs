@@ -55,10 +55,11 @@ async fn survives_a_jump(nodes_count: usize) {
     assert!(cluster.http.get("/metrics", &[]).await.text().contains("trine_node_clock_jump_seconds 3153"));
     let_expiry_run(&cluster, "probe").await;
     assert!(cluster.program(0).log().contains("expiry waits"));
+    push(&cluster.http, "a", 0).await.unwrap();
     clock.set(0);
     until_notified(&cluster.http, "has jumped", false).await;
     until("a fresh write", TIMEOUT, || push(&cluster.http, "a", 0)).await;
-    until_lines(&cluster.http, "a", 3).await;
+    until_lines(&cluster.http, "a", 4).await;
 }
 
 #[tokio::test]
