@@ -78,7 +78,8 @@ impl Directory {
             return Ok(None);
         }
         // The clock of the storage tells a leader that was ahead from one that was behind.
-        let written = self.written_times(&self.backups().join(&backup.id))?;
+        let folder = self.backups().join(&backup.id);
+        let written = self.written_times(&folder)?;
         let limit_ms = written.fold(now_ms.min(backup.time_ms), u64::min);
         let marked_ms = stamps.into_iter().filter(|ms| *ms <= limit_ms.saturating_add(SLACK_MS)).max();
         Ok(Some(marked_ms.unwrap_or(limit_ms)).filter(|ms| !agrees(ms)))
