@@ -84,7 +84,6 @@ impl Services {
             scatter: Arc::new(scatter.clone()),
             ledger: ledger.clone(),
             limits: limits.clone(),
-            size_limits: Arc::new(SizeLimits::open(config)),
             room: room.clone(),
         };
         let scraper = Arc::new(Scraper::new(env, &config.ruler.tenant, context.budget.shares.scrape));
@@ -108,6 +107,7 @@ impl Services {
             ledger,
             reconciler: Arc::default(),
             expiry: Arc::default(),
+            size_limits: Arc::new(SizeLimits::open(config)),
             room,
             new_blocks: Arc::new(NewBlocks::new(fetches_small)),
             merges: Arc::new(Merges::new(
