@@ -135,6 +135,7 @@ impl MetaState {
             restore_allows_missing: _,
             tier: _,
             has_new_defaults: _,
+            restore_route: _,
             // These describe the old cluster and its nodes.
             cluster: _,
             nodes: _,
@@ -156,6 +157,7 @@ impl MetaState {
             origins: _,
             aside: _,
             stops: _,
+            writers: _,
             is_founding: _,
         } = backup;
         Arc::make_mut(&mut self.savings).restore(&savings);
