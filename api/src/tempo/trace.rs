@@ -88,7 +88,7 @@ pub(super) async fn v1(call: Call) -> Outcome {
 pub(super) async fn v2(call: Call) -> Outcome {
     let filter = params::trace_filter(&call.params)?;
     if let Some(query) = call.params.get("q").filter(|_| call.api.has_filters()) {
-        trine_query::traceql::refuse_filters(query, "the lookup of one trace")?;
+        traceql::refuse_filters(query, "the lookup of one trace")?;
     }
     let ctx = call.context(None);
     let mut answer = find(&call, &ctx).await?;
