@@ -34,13 +34,24 @@ pub fn decode<T: for<'a> Deserialize<'a>>(what: &'static str, bytes: &[u8]) -> R
     if *version != ENVELOPE_VERSION {
         return Err(error(format!("unknown version {version}")));
     }
-    let value = take(what, &mut body)?;
+    let value = take_within::<T, { 64 * COMMAND_BYTES_MAX }>(what, &mut body)?;
     if body.is_empty() { Ok(value) } else { Err(error(format!("{} bytes too many", body.len()))) }
 }
 
 /// Inverse of [`append`]: takes one value from the front of `bytes`.
 pub(super) fn take<T: for<'a> Deserialize<'a>>(what: &'static str, bytes: &mut &[u8]) -> Result<T, CommandError> {
-    let config = bincode::config::standard().with_limit::<{ 64 * COMMAND_BYTES_MAX }>();
+    // Tokens and past settings can outgrow the usual limit, and a node must read each export that it has written.
+    match bytes.len() > 4 * COMMAND_BYTES_MAX {
+        true => take_within::<T, { 4095 * COMMAND_BYTES_MAX }>(what, bytes),
+        false => take_within::<T, { 64 * COMMAND_BYTES_MAX }>(what, bytes),
+    }
+}
+
+fn take_within<T: for<'a> Deserialize<'a>, const LIMIT: usize>(
+    what: &'static str,
+    bytes: &mut &[u8],
+) -> Result<T, CommandError> {
+    let config = bincode::config::standard().with_limit::<LIMIT>();
     let decoded = bincode::serde::decode_from_slice(bytes, config);
     let (value, used) = decoded.map_err(|error| CommandError { what, reason: error.to_string() })?;
     *bytes = &bytes[used..];
@@ -51,6 +62,13 @@ pub(super) fn take<T: for<'a> Deserialize<'a>>(what: &'static str, bytes: &mut &
 mod tests {
     use super::*;
     use crate::meta::Command;
+
+    #[test]
+    fn a_table_may_be_larger_than_any_command() {
+        let bytes = encode(&"x".repeat(65 * COMMAND_BYTES_MAX));
+        assert!(decode::<String>("command", &bytes).is_err());
+        assert_eq!(take::<String>("export", &mut &bytes[1..]).unwrap().len(), 65 * COMMAND_BYTES_MAX);
+    }
 
     #[test]
     fn the_envelope_refuses_what_it_does_not_know() {
