@@ -289,13 +289,19 @@ impl Node for NodeService {
         let refusal = meta.refusal(request.node).or_else(|| super::releases::refusal(&self.context, &request));
         let gone = refusal.map(|refusal| refusal.words()).unwrap_or_default();
         let member = meta.nodes.contains_key(&request.node);
-        Ok(Response::new(StandingReply {
+        let mut response = Response::new(StandingReply {
             member,
             gone,
             meta_gone: meta.has_dropped_meta(request.meta_replica),
             has_name: meta.namesake(request.node, &request.name).is_some(),
             level: meta.level.number(),
-        }))
+        });
+        // The caller compares its clock with this date. hyper's own one stays in the future after a clock is set back.
+        let now = std::time::UNIX_EPOCH + std::time::Duration::from_millis(crate::host::clock::unix_ms());
+        if let Ok(date) = tonic::metadata::AsciiMetadataValue::try_from(httpdate::fmt_http_date(now)) {
+            response.metadata_mut().insert("date", date);
+        }
+        Ok(response)
     }
 
     async fn healing(&self, request: Request<HealingRequest>) -> Result<Response<HealingReply>, Status> {
