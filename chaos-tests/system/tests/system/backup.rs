@@ -40,7 +40,7 @@ pub(crate) async fn push(node: &Cluster, line: &str) {
 
 /// Numbers of the stored lines of the first and of the second push.
 pub(crate) async fn lines(node: &Cluster) -> [usize; 2] {
-    let query = [("query", r#"{app=~"a.+"}"#)];
+    let query = [("query", r#"{app=~"a.+"}"#), ("limit", "1000")];
     let answer = node.http.get_with("/loki/api/v1/query_range", &query, &[("x-trine-strict", "true")]).await.json();
     let streams = answer["data"]["result"].as_array().unwrap();
     let values = || streams.iter().flat_map(|stream| stream["values"].as_array().unwrap());
