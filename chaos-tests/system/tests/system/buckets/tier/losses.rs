@@ -42,7 +42,7 @@ async fn reads(cluster: &Cluster, tenant: &str, age_ms: i64) -> Vec<bool> {
 async fn ledger_has(cluster: &Cluster, tenant: &str, column: &str) {
     until(column, TIMEOUT, || async {
         let ledger = document(cluster, &format!("admin ledger --tenant {tenant}")).await;
-        let counts: Value = ledger["facts"]
+        let counts: Value = ledger["ledger"]["facts"]
             .as_array()
             .unwrap()
             .iter()
