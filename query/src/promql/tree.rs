@@ -18,43 +18,52 @@ pub(super) fn json(expr: &Expr) -> Value {
             out
         }
         Expr::Subquery { expr, range, step, shift, .. } => {
-            let mut out = json!({"type": "subquery", "expr": json(expr)});
+            let mut out = with(json!({"type": "subquery"}), [("expr", json(expr))]);
             put_duration(&mut out, "range", "rangeExpr", Some(range));
             put_duration(&mut out, "step", "stepExpr", step.as_ref());
             put_shift(&mut out, shift);
             out
         }
         Expr::Unary { negative, expr, .. } => {
-            json!({"type": "unaryExpr", "op": if *negative { "-" } else { "+" }, "expr": json(expr)})
+            with(json!({"type": "unaryExpr", "op": if *negative { "-" } else { "+" }}), [("expr", json(expr))])
         }
-        Expr::Paren { expr, .. } => json!({"type": "parenExpr", "expr": json(expr)}),
-        Expr::Binary { op, lhs, rhs, is_bool, matching, .. } => json!({
-            "type": "binaryExpr",
-            "op": op.as_str(),
-            "lhs": json(lhs),
-            "rhs": json(rhs),
-            "matching": matching.as_ref().map(matching_json),
-            "bool": is_bool,
-        }),
-        Expr::Aggregate { op, expr, param, grouping, without, .. } => json!({
-            "type": "aggregation",
-            "op": op.as_str(),
-            "expr": json(expr),
-            "param": param.as_ref().map(|p| json(p)),
-            "grouping": grouping,
-            "without": without,
-        }),
-        Expr::Call { function, args, .. } => json!({
-            "type": "call",
-            "func": {
+        Expr::Paren { expr, .. } => with(json!({"type": "parenExpr"}), [("expr", json(expr))]),
+        Expr::Binary { op, lhs, rhs, is_bool, matching, .. } => with(
+            json!({"type": "binaryExpr", "op": op.as_str()}),
+            [
+                ("lhs", json(lhs)),
+                ("rhs", json(rhs)),
+                ("matching", matching.as_ref().map_or(Value::Null, matching_json)),
+                ("bool", json!(is_bool)),
+            ],
+        ),
+        Expr::Aggregate { op, expr, param, grouping, without, .. } => with(
+            json!({"type": "aggregation", "op": op.as_str()}),
+            [
+                ("expr", json(expr)),
+                ("param", param.as_deref().map_or(Value::Null, json)),
+                ("grouping", json!(grouping)),
+                ("without", json!(without)),
+            ],
+        ),
+        Expr::Call { function, args, .. } => {
+            let func = json!({
                 "name": function.name,
                 "argTypes": function.args.iter().map(|t| type_name(*t)).collect::<Vec<_>>(),
                 "variadic": function.variadic,
                 "returnType": type_name(function.returns),
-            },
-            "args": args.iter().map(json).collect::<Vec<_>>(),
-        }),
+            });
+            with(json!({"type": "call"}), [("func", func), ("args", args.iter().map(json).collect())])
+        }
     }
+}
+
+/// Moves members into an object. `json!` would copy each subtree once for each level above it.
+fn with<const N: usize>(mut object: Value, members: [(&str, Value); N]) -> Value {
+    for (name, value) in members {
+        object[name] = value;
+    }
+    object
 }
 
 fn matching_json(m: &Matching) -> Value {
@@ -110,13 +119,9 @@ fn put_duration(out: &mut Value, name: &str, expr_name: &str, duration: Option<&
 
 fn duration_json(duration: &DurationExpr, wrapped: bool) -> Value {
     let node = |op: &str, lhs: Option<&DurationExpr>, rhs: Option<&DurationExpr>| {
-        json!({
-            "type": "durationExpr",
-            "op": op,
-            "lhs": lhs.map(|d| duration_json(d, false)),
-            "rhs": rhs.map(|d| duration_json(d, false)),
-            "wrapped": wrapped,
-        })
+        let lhs = lhs.map_or(Value::Null, |lhs| duration_json(lhs, false));
+        let rhs = rhs.map_or(Value::Null, |rhs| duration_json(rhs, false));
+        with(json!({"type": "durationExpr", "op": op}), [("lhs", lhs), ("rhs", rhs), ("wrapped", json!(wrapped))])
     };
     match duration {
         // A literal in parentheses is written as a sum of one.
