@@ -75,14 +75,15 @@ impl Tenant {
     /// Asks about the last five minutes.
     async fn ask(&self, path: &str, parameters: &Pairs<'_>) -> Answer {
         let now_s = now_ms() / 1000;
-        let method = if path.contains("/delete") { "POST" } else { "GET" };
-        let query = self.request(Method::GET, path).query(parameters);
-        let query = query.query(&[("start", now_s - 300), ("end", now_s), ("step", 300)]);
-        self.by_socket(method, query).await
+        let range = [("start", now_s - 300), ("end", now_s), ("step", 300)];
+        if path.contains("/delete") {
+            return send(self.request(Method::POST, path).query(&range).form(parameters)).await;
+        }
+        self.by_socket(self.request(Method::GET, path).query(&range).query(parameters)).await
     }
 
     /// Writes the request itself, because the HTTP client refuses a URL of over 64 KiB.
-    async fn by_socket(&self, method: &str, request: RequestBuilder) -> Answer {
+    async fn by_socket(&self, request: RequestBuilder) -> Answer {
         let request = request.build().unwrap();
         let url = request.url();
         let version = match url.path().ends_with("/tail") {
@@ -93,11 +94,8 @@ impl Tenant {
             false => "1.0",
         };
         let target = &url.as_str()[self.url.len()..];
-        let head = format!(
-            "{method} {target} HTTP/{version}\r\nhost: {}\r\nx-scope-orgid: {}\r\n\r\n",
-            url.authority(),
-            self.name
-        );
+        let head =
+            format!("GET {target} HTTP/{version}\r\nhost: {}\r\nx-scope-orgid: {}\r\n\r\n", url.authority(), self.name);
         let exchange = async {
             let mut socket = BufReader::new(tokio::net::TcpStream::connect(url.authority()).await?);
             socket.write_all(head.as_bytes()).await?;

@@ -15,7 +15,7 @@ fn of_users(count: usize) -> String {
 
 async fn value(tenant: &Tenant, query: &str) -> serde_json::Value {
     let answer = success(tenant.ask("/loki/api/v1/query", &[("query", query)]).await);
-    serde_json::from_str::<serde_json::Value>(&answer).unwrap()["data"]["result"][0]["value"][1].take()
+    serde_json::from_str::<serde_json::Value>(&answer).unwrap()["data"]["result"][0]["value"][1].clone()
 }
 
 /// Sends the longest safe chain and `more` operators to each route that gives its text to other nodes.

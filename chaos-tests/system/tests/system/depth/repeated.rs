@@ -41,6 +41,10 @@ impl Route {
         match self {
             Retention => 3 << 10,
             DropRule(_) | KeepRule(_) => 8 << 10,
+            // These routes take no form. A URL has 60 KiB, and escapes make a text up to three times as long.
+            Url("/api/v1/label/a/values" | "/api/v1/targets/metadata" | "/federate" | "/loki/api/v1/tail", _) => {
+                19 << 10
+            }
             Tool(_) => 44 << 10,
             KeepTrace | Deletion(_) | Url("/loki/api/v1/delete", _) => 64 << 10,
             _ => 128 << 10,
