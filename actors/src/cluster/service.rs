@@ -297,7 +297,7 @@ impl Node for NodeService {
             level: meta.level.number(),
         });
         // The caller compares its clock with this date. hyper's own one stays in the future after a clock is set back.
-        let now = std::time::UNIX_EPOCH + std::time::Duration::from_millis(crate::host::clock::unix_ms());
+        let now = std::time::UNIX_EPOCH + Duration::from_millis(crate::host::clock::unix_ms());
         if let Ok(date) = tonic::metadata::AsciiMetadataValue::try_from(httpdate::fmt_http_date(now)) {
             response.metadata_mut().insert("date", date);
         }
