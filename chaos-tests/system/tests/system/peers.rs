@@ -17,6 +17,7 @@ mod limits;
 mod log_agents;
 mod log_clients;
 mod loghub_push;
+mod long_traces;
 mod mcp;
 mod monitors;
 mod on_call;
