@@ -298,6 +298,11 @@ fn the_commands_of_level_3_keep_their_bytes() {
     assert_eq!(encode(&Setting::RetentionKept)[1..], [99]);
 }
 
+#[test]
+fn the_command_that_rewinds_times_keeps_its_bytes() {
+    assert_eq!(hex(&encode(&Command::RewindTimes { now_ms: 5 })), "013305");
+}
+
 /// One request (id, tenant, query, start, end, time of the request, end of its window, state), one change.
 const LINE_DELETES: &str = "010101740171040604050001";
 /// No tokens, no changes.

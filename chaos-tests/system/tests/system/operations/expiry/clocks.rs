@@ -1,7 +1,9 @@
 //! Clocks that libfaketime moves.
+use std::process::Command;
+
 use serde_json::json;
 use tempfile::TempDir;
-use trine_test_kit::{Cluster, ClusterBuilder, binary, now_ms, until};
+use trine_test_kit::{Cluster, ClusterBuilder, binary, now_ms, output_of, until};
 
 use super::{DAY_S, TIMEOUT, let_expiry_run, push, start, until_lines, until_notified};
 use crate::backup::{document, trine};
@@ -70,6 +72,37 @@ async fn a_single_node_loses_nothing_by_a_jump_of_a_year() {
 #[tokio::test]
 async fn a_cluster_loses_nothing_by_a_jump_of_all_clocks() {
     survives_a_jump(3).await;
+}
+
+#[tokio::test]
+async fn a_jump_ends_no_backup_of_the_tier_and_no_time_to_cancel_a_deletion() {
+    let (clock, bucket) = (Clock::new(), TempDir::new().unwrap());
+    let url = format!("object_store.url=file://{}", bucket.path().display());
+    let cluster = with_lines(clock.nodes(1).settings(&[&url, "object_store.enable_tier=true"])).await;
+    let backups = || -> Vec<_> {
+        let pattern = ["-path", "*/backups/*", "-name", "catalogue"];
+        output_of(Command::new("find").arg(bucket.path()).args(pattern)).lines().map(str::to_owned).collect()
+    };
+    until("the first backup", TIMEOUT, || async { backups().pop().ok_or_else(String::new) }).await;
+    trine(&cluster, "backup create", 0, &[]).await;
+    let before = backups();
+    let path = format!("/loki/api/v1/delete?query=%7Bapp%3D%22a%22%7D&start={}", now_ms() / 1000 - 26 * DAY_S);
+    let deletion = cluster.http.post(&path, &[("x-scope-orgid", "a")], Vec::new()).await.success().unwrap();
+    until_lines(&cluster.http, "a", 0).await;
+
+    clock.set(YEAR_S);
+    until_notified(&cluster.http, AHEAD, true).await;
+    // Each backup lets older ones expire.
+    trine(&cluster, "backup create", 0, &[]).await;
+    let_expiry_run(&cluster, "probe").await;
+    clock.set(0);
+    until_notified(&cluster.http, "has jumped", false).await;
+
+    let after = backups();
+    assert!(before.len() >= 2 && before.iter().all(|backup| after.contains(backup)), "{before:?} {after:?}");
+    let id = deletion.headers["x-delete-request-id"].to_str().unwrap();
+    trine(&cluster, &format!("delete cancel {id} --tenant a"), 0, &[]).await;
+    until_lines(&cluster.http, "a", 2).await;
 }
 
 #[tokio::test]
