@@ -30,7 +30,9 @@ pub(super) fn archive_stamps(directory: &Directory, first: u64, stamps_ms: &[u64
     for (index, stamp_ms) in (first..).zip(stamps_ms) {
         let tail = tail(0, index, *stamp_ms, &[]);
         directory.write_log(&tail.log).unwrap();
-        NodeTails::default().add(directory, &tail).unwrap();
+        let mut tails = NodeTails::default();
+        tails.add(directory, &tail).unwrap();
+        directory.write_node_tails(1, &tails).unwrap();
     }
 }
 
