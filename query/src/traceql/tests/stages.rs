@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
-use trine_store::model::{Scope, Signal};
+use trine_store::model::{Scope, Signal, Value, intrinsic};
 use trine_store::rows::{Block, HeadConfig, RowScan, RowsHead, RowsView, compact, seal};
 use trine_store::tsdb::BlockCache;
 
@@ -319,8 +319,14 @@ fn found_around(view: &RowsView, text: &str, time_ns: i64) -> usize {
 #[test]
 fn a_trace_is_found_by_spans_that_lie_hours_from_the_range() {
     const LATE_NS: i64 = DAY_NS + 14 * 60 * MINUTE_NS;
-    let early = [SpanBuilder::new(1, 1, 0, "early").at(DAY_NS, 5).build()];
-    let late = [SpanBuilder::new(1, 2, 1, "late").at(LATE_NS, 5).build()];
+    let early = [SpanBuilder::new(1, 1, 0, "a")
+        .intrinsic(intrinsic::NAME, Value::Str("early".to_owned()))
+        .at(DAY_NS, 5)
+        .build()];
+    let late = [SpanBuilder::new(1, 2, 1, "a")
+        .intrinsic(intrinsic::NAME, Value::Str("late".to_owned()))
+        .at(LATE_NS, 5)
+        .build()];
     for level in [Level::FIRST, Level::SECOND, Level::THIRD] {
         let open = |spans| head(spans, &HeadConfig::default(), level).view();
         let sealed = |spans| block(|file| seal(&open(spans), file));
@@ -349,11 +355,18 @@ fn a_trace_is_found_by_spans_that_lie_hours_from_the_range() {
 fn traces_whose_roots_are_near_cause_no_read_of_an_old_block() {
     let open = |span: SpanBuilder| head(&[span.build()], &HeadConfig::default(), Level::THIRD).view();
     let cache = Arc::new(BlockCache::new(1 << 20));
-    let old = block(|file| seal(&open(SpanBuilder::new(1, 1, 0, "early").at(0, 5)), file));
+    let old = block(|file| {
+        seal(
+            &open(SpanBuilder::new(1, 1, 0, "a").intrinsic(intrinsic::NAME, Value::Str("early".to_owned())).at(0, 5)),
+            file,
+        )
+    });
     let old = Arc::new(Arc::into_inner(old).unwrap().cached_in(cache.clone()));
     let root = block(|file| seal(&open(SpanBuilder::new(2, 1, 0, "root").at(DAY_NS - 9 * MINUTE_NS, 5)), file));
     for (trace, is_read) in [(2, false), (1, true)] {
-        let heads = vec![open(SpanBuilder::new(trace, 2, 1, "late").at(DAY_NS, 5))];
+        let heads = vec![open(
+            SpanBuilder::new(trace, 2, 1, "a").intrinsic(intrinsic::NAME, Value::Str("late".to_owned())).at(DAY_NS, 5),
+        )];
         let view = RowsView { blocks: vec![old.clone(), root.clone()], heads, ..RowsView::new(Signal::Traces) };
         assert_eq!(found_around(&view, "{rootName=`early`}", DAY_NS), usize::from(is_read));
         assert_eq!(cache.index_read_bytes() > 0, is_read);
