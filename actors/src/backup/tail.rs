@@ -152,11 +152,13 @@ impl Directory {
                 }
             }
         }
-        let written_ms = self.written_times(&self.tails())?.max().unwrap_or(0).min(unix_ms());
+        let written_ms = self.written_times(&self.tails())?.max().unwrap_or(0);
         let is_storage_right =
             reached.iter().filter_map(|reach| reach.last_ms).any(|ms| ms.abs_diff(written_ms) < STORAGE_SLACK_MS);
+        // Storage and stamps together outvote this node's clock, which may be behind.
+        let written_ms = if is_storage_right { written_ms } else { written_ms.min(unix_ms()) };
         let stored_ms = if is_storage_right { written_ms + STORAGE_SLACK_MS } else { u64::MAX };
-        archive.ceiling_ms = stored_ms.min(unix_ms() + SLACK_MS);
+        archive.ceiling_ms = stored_ms.min(unix_ms().max(written_ms) + SLACK_MS);
         let possible = backup.time_ms.saturating_sub(SLACK_MS)..=archive.ceiling_ms;
         let until_ms = |reach: Reach| match reach.last_ms {
             Some(ms) if possible.contains(&ms) => ms.saturating_sub(1).max(reach.unneeded_ms),

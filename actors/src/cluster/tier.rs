@@ -115,7 +115,7 @@ impl Cluster {
         let folder = self.folder_named(folder)?;
         self.check_unused(&folder).await?;
         let checked = folder.clone();
-        let now_ms = self.context.stamp_ms();
+        let now_ms = self.context.stamp_ms().min(self.context.clocks.trusted_ms());
         blocking(move || checked.check_abandoned(now_ms)).await?;
         let removal = blocking(move || {
             folder

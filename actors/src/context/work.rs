@@ -45,8 +45,12 @@ impl NodeContext {
 
     /// The time for stamps and backups, in Unix ms: this node's, unless most nodes have another.
     pub(crate) fn stamp_ms(&self) -> u64 {
-        let own_ms = self.clocks.trusted_ms();
-        let agreed_ms = self.clocks.median_ms(self.meta().nodes_in_use());
+        let (clocks, nodes_count) = (&self.clocks, self.meta().nodes_in_use());
+        // After a long stop, the trusted time lags until it is confirmed. A restore needs the true times meanwhile.
+        let (own_ms, agreed_ms) = match clocks.jump_ms() > 0 && !clocks.is_disproved() {
+            true => (unix_ms(), clocks.wall_ms(nodes_count)),
+            false => (clocks.trusted_ms(), clocks.median_ms(nodes_count)),
+        };
         agreed_ms.filter(|agreed_ms| agreed_ms.abs_diff(own_ms) > AGREED_SLACK_MS).unwrap_or(own_ms)
     }
 

@@ -105,3 +105,17 @@ fn a_clock_that_is_behind_renames_no_backup() {
     }
     assert_eq!(directory.mend_dates().unwrap(), 0);
 }
+
+#[test]
+fn a_restoring_node_whose_clock_is_behind_gets_the_whole_archive() {
+    let (_root, directory) = empty();
+    let (start_ms, end_ms) = (unix_ms() - HOUR_MS, unix_ms() + HOUR_MS);
+    back_up_marked(&directory, start_ms, (10, start_ms));
+    archive_stamps(&directory, 11, &[start_ms + 1_000, end_ms - 1_000, end_ms]);
+    let written = std::time::UNIX_EPOCH + std::time::Duration::from_millis(end_ms);
+    for tail in directory.tails().read_dir().unwrap() {
+        fs::File::open(tail.unwrap().path()).unwrap().set_modified(written).unwrap();
+    }
+    let planned = plan(&directory, None).unwrap();
+    assert_eq!((planned.point.at_ms, last_entry(&directory, &planned)), (end_ms - 1, 12));
+}

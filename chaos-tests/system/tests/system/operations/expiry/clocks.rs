@@ -116,6 +116,10 @@ async fn after_a_long_stop_a_node_serves_and_expiry_waits_for_the_confirmation()
     let_expiry_run(&cluster, "probe").await;
     until_lines(&cluster.http, "a", 2).await;
     println!("{}", trine(&cluster, "admin expiry", 0, &["d ahead"]).await);
+    trine(&cluster, &format!("backup create --to {}/backup", clock.0.path().display()), 0, &[]).await;
+    let metrics = cluster.http.get("/metrics", &[]).await.text();
+    let made_s = metrics.lines().find_map(|line| line.strip_prefix("trine_backup_success_time_seconds ")).unwrap();
+    assert!(made_s.parse::<f64>().unwrap() as i64 > now_ms() / 1000 + 10 * DAY_S, "a backup has the clock's time");
     // The confirmation must not end the hour in which this change can be undone.
     trine(&cluster, "admin settings set retention.delay=1h", 0, &[]).await;
     trine(&cluster, "admin settings set retention.logs=1d", 0, &[]).await;
