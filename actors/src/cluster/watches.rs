@@ -14,7 +14,7 @@ use super::membership::update_own_record;
 use crate::context::{NodeContext, NodeLog};
 use crate::host::level::Level;
 use crate::host::watchdog::{RuntimeKind, Watching};
-use crate::meta::write_spare;
+use crate::meta::{MetaState, write_spare};
 use crate::reconciler::end_process;
 use crate::shard::Arbiters;
 
@@ -145,12 +145,16 @@ pub(super) async fn keep_spare_export(context: Arc<NodeContext>) {
     let Some(meta) = context.meta.get() else { return };
     let mut changes = meta.state.clone();
     changes.mark_changed();
+    let mut written = MetaState::default();
     while changes.changed().await.is_ok() {
         // During a replay, the file is newer than the state.
         while !meta.group.has_caught_up() {
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        if changes.borrow_and_update().level < Level::FOURTH {
+        // Elections and tickets change all the time, and a recovery does without the newest ones.
+        let state = MetaState::clone(&changes.borrow_and_update());
+        let state = MetaState { elections: Default::default(), writers: Default::default(), ..state };
+        if state.level < Level::FOURTH || state == written {
             continue;
         }
         let (machine, dir) = (meta.machine.clone(), context.config.data_dir.clone());
@@ -159,7 +163,10 @@ pub(super) async fn keep_spare_export(context: Arc<NodeContext>) {
             write_spare(&dir, &bytes).map(|()| bytes.len() as u64)
         };
         let pause = match tokio::task::spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(bytes) => Duration::from_secs(bytes.div_ceil(SPARE_BYTES_PER_S)),
+            Ok(bytes) => {
+                written = state;
+                Duration::from_secs(bytes.div_ceil(SPARE_BYTES_PER_S))
+            }
             Err(error) => {
                 warn!(%error, "the spare export of the metadata could not be written, retrying");
                 changes.mark_changed();
