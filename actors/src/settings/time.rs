@@ -49,7 +49,7 @@ pub(super) async fn watch(context: &NodeContext) {
 
 fn report(ahead_s: i64) {
     match ahead_s {
-        0 => info!("the time is confirmed, and expiry follows the clock again"),
+        0 => info!("the clock is corrected or confirmed, and expiry follows it again"),
         _ => warn!(
             ahead_s,
             "the clock has jumped, or the node was stopped for days, so expiry waits; correct the clock, or run \

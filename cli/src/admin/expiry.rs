@@ -93,7 +93,15 @@ fn row(node: &AdminExpiryNode) -> Vec<String> {
 
 fn limit(limit: &AdminSizeLimit) -> String {
     let left = limit.wait_s.map(|wait_s| format!(" for {}", span((wait_s as i64).saturating_mul(1000))));
-    format!("{} {} ({}{})", limit.key, bytes(limit.bytes), limit.state.replace('_', " "), left.unwrap_or_default())
+    let earlier = limit.in_force_bytes.filter(|in_force| *in_force != limit.bytes);
+    let earlier = earlier.map(|in_force| format!("; {} still applies", bytes(in_force))).unwrap_or_default();
+    format!(
+        "{} {} ({}{}{earlier})",
+        limit.key,
+        bytes(limit.bytes),
+        limit.state.replace('_', " "),
+        left.unwrap_or_default()
+    )
 }
 
 fn time(unix_ms: u64) -> String {
