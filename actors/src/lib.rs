@@ -5,8 +5,9 @@
 //!
 //! ```text
 //! cluster                                  boots the node, serves its peers
-//! tier                                     moves old blocks into a bucket, and deletes them there
-//! ruler scraper backup_jobs reconciler     run rules, scrapes and backups; follow the metadata
+//! tier forward                             move old blocks into a bucket; send samples to other systems
+//! ruler scraper keep backup_jobs           run rules, scrapes, keep rules and backups
+//! reconciler                               follows the metadata
 //! ingest scatter                           carry writes and queries
 //! balancer retention integrity settings    move replicas; remove and check data; apply live settings
 //! discovery context                        finds peers; handles for all services
@@ -23,12 +24,14 @@ pub mod config;
 pub mod context;
 pub mod discovery;
 pub mod error;
+mod forward;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod gossip;
 pub mod host;
 pub mod ingest;
 pub mod integrity;
+mod keep;
 pub mod meta;
 pub mod placement;
 pub mod reconciler;

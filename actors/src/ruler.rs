@@ -7,7 +7,6 @@ mod changes;
 mod drive;
 mod ended;
 mod env;
-pub(crate) mod keep;
 mod key;
 mod labels;
 pub mod notifier;

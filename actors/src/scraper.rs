@@ -1,5 +1,4 @@
 //! The cluster as the environment of scraping: its leaders own the targets, and its shards store the samples.
-pub(crate) mod forward;
 mod states;
 mod store;
 

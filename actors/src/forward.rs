@@ -26,12 +26,12 @@ use trine_store::model::signal::key_hash;
 use self::drive::Drive;
 use self::horizon::Horizon;
 use self::receiver::Receiver;
-use super::ClusterEnv;
 use crate::context::NodeContext;
 use crate::context::registers::{ClusterRegisters, RegisterChange};
 use crate::error::chain;
 use crate::meta::Setting;
 use crate::ruler::Ruler;
+use crate::scraper::ClusterEnv;
 
 /// Interval at which a node looks which shards it leads.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
