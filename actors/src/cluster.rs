@@ -39,7 +39,6 @@ mod tables;
 mod tier;
 mod upgrade;
 mod watches;
-mod wiper;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

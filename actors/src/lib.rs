@@ -7,6 +7,7 @@
 //! cluster                                  boots the node, serves its peers
 //! tier forward                             move old blocks into a bucket; send samples to other systems
 //! ruler scraper keep backup_jobs           run rules, scrapes, keep rules and backups
+//! deletion                                 removes series, lines and traces on request
 //! reconciler                               follows the metadata
 //! ingest scatter                           carry writes and queries
 //! balancer retention integrity settings    move replicas; remove and check data; apply live settings
@@ -22,6 +23,7 @@ pub(crate) mod balancer;
 pub mod cluster;
 pub mod config;
 pub mod context;
+mod deletion;
 pub mod discovery;
 pub mod error;
 mod forward;

@@ -3,9 +3,6 @@
 //! Each node says from when on its own bounds leave room; all keep what the fullest one can. So a time is in every
 //! shard or in none, and no answer is a part of what it was. Leaders turn that into cut-offs in the logs of their
 //! shards.
-pub(crate) mod copies;
-pub(crate) mod deletions;
-pub(crate) mod line_deletes;
 pub(crate) mod size_limits;
 
 use std::sync::Arc;

@@ -9,9 +9,9 @@ use tracing::debug;
 use super::blocking;
 use crate::balancer::status::statuses;
 use crate::context::NodeContext;
+use crate::deletion::line_deletes::advance;
+use crate::deletion::series::finish_all;
 use crate::meta::{Command, LineDeleteState, META_SHARD, Outcome};
-use crate::retention::deletions::finish_all;
-use crate::retention::line_deletes::advance;
 use crate::rpc::proto;
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);

@@ -7,11 +7,11 @@ use trine_store::model::tenant::owner_of;
 
 use super::Cluster;
 use super::upgrade::{UpgradeError, unfinished};
+use crate::deletion::line_deletes::advance;
+use crate::deletion::series::delete_series;
+pub use crate::deletion::series::{DeleteError, NotApplied};
 use crate::host::level::Level;
 use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, Setting};
-use crate::retention::deletions::delete_series;
-pub use crate::retention::deletions::{DeleteError, NotApplied};
-use crate::retention::line_deletes::advance;
 
 /// Spans that come during the cancel window may start so much before or after the known ones.
 const MARGIN_NS: i64 = 3600 * 1_000_000_000;

@@ -7,10 +7,8 @@ use tokio::time::Instant;
 
 use super::Cluster;
 use crate::error::{PeerError, chain};
-use crate::rpc::{answer, proto};
+use crate::rpc::{FLUSH_TIMEOUT, answer, proto};
 
-/// Time that a flush waits for a node, which writes and syncs blocks.
-pub(super) const FLUSH_TIMEOUT: Duration = Duration::from_secs(90);
 /// Between two rounds of a flush.
 const FLUSH_PAUSE: Duration = Duration::from_millis(100);
 /// Without a shard sealed for so long, what hinders it is told: an election would be over by then.

@@ -198,7 +198,7 @@ impl Node for NodeService {
     async fn delete(&self, request: Request<DeleteRequest>) -> Result<Response<DeleteReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let reply = crate::retention::deletions::answer_delete(&self.context, &request).await;
+        let reply = crate::deletion::series::answer_delete(&self.context, &request).await;
         reply.map(Response::new).map_err(|e| Status::invalid_argument(e.to_string()))
     }
 

@@ -13,10 +13,9 @@ use trine_store::shard::{BLOCKS_DIR, MANIFEST_FILE, Manifest};
 
 use super::Cluster;
 use crate::context::NodeContext;
+use crate::host::disk::SNAPSHOTS_DIR;
 use crate::shard::{PoolError, ShardHandle};
 
-/// Directory of snapshots in the data directory.
-pub(super) const SNAPSHOTS_DIR: &str = "snapshots";
 /// A block that is compacted away meanwhile is left out of another try.
 const TRIES: u32 = 3;
 /// Time that this node's followers get for their seals, after the leaders have finished theirs.

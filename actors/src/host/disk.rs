@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tracing::{info, warn};
 
+/// Directory of snapshots in the data directory.
+pub(crate) const SNAPSHOTS_DIR: &str = "snapshots";
 /// Least and greatest default reserve.
 const RESERVE_LEAST: u64 = 256 << 20;
 const RESERVE_GREATEST: u64 = 2 << 30;

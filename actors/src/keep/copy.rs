@@ -23,11 +23,11 @@ use trine_store::part::PartHead;
 use super::Copier;
 use super::window::{next_stretch, ns, with_margin};
 use crate::backup::time_text;
+use crate::deletion::copies::CopyGuard;
 use crate::error::WriteError;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
-use crate::retention::copies::CopyGuard;
 use crate::scatter::{Asked, Reply};
 
 /// Time limits for a window, and for one stretch of its lines.

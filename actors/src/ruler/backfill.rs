@@ -13,10 +13,10 @@ use trine_store::limits::DeleteSeries;
 
 use super::past::{PastRules, advance};
 use super::{LOGQL, PROMQL, Ruler, results};
+use crate::deletion::series::{DeleteError, delete_series};
 use crate::error::{WriteError, chain};
 use crate::host::clock::unix_ms;
 use crate::meta::{Backfill, Command, OperationState, Work};
-use crate::retention::deletions::{DeleteError, delete_series};
 use crate::rpc::proto::BackfillStatus;
 
 /// Interval at which a node looks for backfills, and for their end.

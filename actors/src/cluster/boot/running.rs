@@ -14,7 +14,7 @@ use crate::host::device::WalDevice;
 use crate::placement::planner::near_sources;
 use crate::reconciler::Reconciler;
 use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
-use crate::{balancer, retention, settings};
+use crate::{balancer, deletion, retention, settings};
 
 /// Replicas must not keep the context alive, because it holds their handles.
 fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
@@ -104,7 +104,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(services.archiver.clone().run()),
         tokio::spawn(services.tier.clone().run()),
         tokio::spawn(snapshots::expire(context.clone())),
-        tokio::spawn(crate::cluster::wiper::run(context.clone(), log.clone())),
+        tokio::spawn(deletion::wiper::run(context.clone(), log.clone())),
         tokio::spawn(services.clone().generate()),
         tokio::spawn(services.copier.clone().run(services.expiry.clone())),
         tokio::spawn(services.forwarder.clone().run()),
@@ -112,8 +112,8 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
     ];
     let scrubbing = tokio::spawn(services.scrubber.clone().schedule());
     let deletions = futures::future::join(
-        retention::deletions::finish(context.clone()),
-        retention::line_deletes::finish(context.clone()),
+        deletion::series::finish(context.clone()),
+        deletion::line_deletes::finish(context.clone()),
     );
     let deleting = tokio::spawn(async move { deletions.await.0 });
     let making_room =

@@ -14,16 +14,15 @@ use trine_store::model::Signal;
 use trine_store::shard::CHILDREN_DIR;
 use trine_store::wal::Wal;
 
-use super::flush::FLUSH_TIMEOUT;
-use super::snapshots::SNAPSHOTS_DIR;
 use crate::context::{NodeContext, NodeLog};
+use crate::deletion::copies::{has_traces, repeat_of};
 use crate::error::{PeerError, chain};
 use crate::host::clock::unix_ms;
+use crate::host::disk::SNAPSHOTS_DIR;
 use crate::host::healing::{Kind, QUARANTINE_DIR, Record};
 use crate::meta::{self, Command, LineDeleteChange, LineDeleteState};
 use crate::reconciler::salvage;
-use crate::retention::copies::{has_traces, repeat_of};
-use crate::rpc::{answer, proto};
+use crate::rpc::{FLUSH_TIMEOUT, answer, proto};
 use crate::shard::{ShardHandle, WorkError, directory, is_file_of};
 
 /// The pause between two tries grows with the wait, within these limits.
@@ -77,7 +76,7 @@ impl Wait {
 }
 
 /// Runs until it is aborted. Requests that are due together share one wipe.
-pub(super) async fn run(context: Arc<NodeContext>, log: Arc<NodeLog>) {
+pub(crate) async fn run(context: Arc<NodeContext>, log: Arc<NodeLog>) {
     let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
     let me = context.node_id();
     // The newest replica and the Unix ms of each request's wipe.

@@ -14,9 +14,9 @@ use trine_store::limits::{DeleteStep, LinesStep};
 use trine_store::model::Signal;
 
 use crate::context::NodeContext;
+use crate::deletion::series::{LeaderTurns, NotApplied, PATIENCE, in_shards};
 use crate::error::chain;
 use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState};
-use crate::retention::deletions::{LeaderTurns, NotApplied, PATIENCE, in_shards};
 use crate::rpc::proto;
 
 /// Interval between two looks at the open requests.
