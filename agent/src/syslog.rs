@@ -14,7 +14,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use tokio_rustls::TlsAcceptor;
-use trine_api::server::syslog::{Message, next_message};
+use trine_api::syslog::{Message, next_message};
 use trine_collect::config::http::{TlsConfig, TlsVersion};
 use trine_collect::relabel::Rule;
 

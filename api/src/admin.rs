@@ -7,7 +7,6 @@ pub mod backups;
 mod blocks;
 mod cardinality;
 pub mod cluster;
-pub(crate) mod deletions;
 pub mod demotion;
 pub mod expiry;
 mod handler;

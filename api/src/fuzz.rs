@@ -194,8 +194,8 @@ fn content_encodings(bytes: &[u8]) {
 }
 
 fn syslog(mut bytes: &[u8]) {
-    while let Some((message, rest)) = crate::server::syslog::next_message(bytes, true) {
-        drop(crate::server::syslog::Message::parse(&crate::text::utf8::lossy(message)));
+    while let Some((message, rest)) = crate::syslog::next_message(bytes, true) {
+        drop(crate::syslog::Message::parse(&crate::text::utf8::lossy(message)));
         bytes = rest;
     }
 }

@@ -4,9 +4,10 @@
 //! functions from bytes to parts. [`error`] maps errors to statuses.
 //!
 //! ```text
-//! server access credentials                listeners, with syslog; the rights of routes; tokens
+//! syslog                                   a protocol with listeners of its own
+//! server access credentials                listeners; the rights of routes; tokens
 //! mcp                                      tools for assistants, over the queries of the protocols
-//! savings                                  kept traces, usage and drop rules
+//! savings deletions                        kept traces, usage and drop rules; requests to delete
 //! prom loki tempo otlp receivers           one protocol each
 //! admin ruler ui                           the admin REST; stored rules; the web UI
 //! explain                                  differences from the time before
@@ -22,6 +23,7 @@ pub mod backend;
 pub mod config;
 pub mod credentials;
 pub mod decode;
+mod deletions;
 pub mod error;
 mod explain;
 #[cfg(debug_assertions)]
@@ -41,6 +43,7 @@ mod ruler;
 pub mod savings;
 pub mod server;
 mod state;
+pub mod syslog;
 pub mod tempo;
 pub mod text;
 mod ui;

@@ -7,7 +7,6 @@ mod drain;
 pub(crate) mod grpc;
 mod listen;
 mod not_found;
-pub mod syslog;
 mod tls;
 
 use std::sync::Arc;
@@ -35,7 +34,7 @@ use crate::request::reply;
 use crate::ruler::{shown_rules, silences};
 use crate::state::Api;
 use crate::ui::{self, home, links};
-use crate::{access, explain, loki, mcp, otlp, prom, receivers, savings, tempo};
+use crate::{access, deletions, explain, loki, mcp, otlp, prom, receivers, savings, tempo};
 
 /// Every API path of every protocol: the main port, and again where Loki, Tempo and Mimir clients expect it.
 pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
@@ -52,7 +51,7 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(ui::routes())
         .merge(links::routes())
         .merge(explain::routes())
-        .merge(admin::deletions::routes())
+        .merge(deletions::routes())
         .merge(savings::routes())
         .merge(silences::routes())
         .merge(access::routes());

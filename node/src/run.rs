@@ -11,8 +11,8 @@ use tracing::{info, warn};
 use trine_actors::Cluster;
 use trine_api::receivers::{Packets, receive};
 use trine_api::savings::usage::Recorder;
-use trine_api::server::{self, syslog};
 use trine_api::{Api, Backend};
+use trine_api::{server, syslog};
 use trine_cli::Stop;
 
 use crate::backend::ClusterBackend;

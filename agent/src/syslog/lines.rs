@@ -2,7 +2,7 @@
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use trine_api::server::syslog::{Message, priority};
+use trine_api::syslog::{Message, priority};
 use trine_collect::relabel::{LabelPairs, Rule};
 
 use super::config::SyslogConfig;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use trine_api::server::syslog::next_message;
+use trine_api::syslog::next_message;
 
 use crate::line::now_ns;
 
