@@ -1,6 +1,7 @@
 //! Requests to one server, with errors that say what to do next.
 pub(crate) mod access;
 pub(crate) mod connection;
+pub(crate) mod node;
 pub(crate) mod remote;
 pub(crate) mod sign_in;
 pub(crate) mod url;

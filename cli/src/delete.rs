@@ -12,11 +12,11 @@ use trine_store::limits::DeleteTraces;
 
 use crate::client::block_on;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::url::segment;
 use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms};
 use crate::out;
-use crate::rules::node::Node;
 
 const DELETIONS: &str = "/trine/v1/deletions";
 const INPUT_BYTES_MAX: usize = 1 << 20;

@@ -6,10 +6,10 @@ use trine_protocol::text::columns::{listed, printable};
 
 use crate::client::block_on;
 use crate::client::connection::{Connection, note_tenant_of_environment};
+use crate::client::node::Node;
 use crate::client::url::segment;
 use crate::error::Error;
 use crate::moment::utc;
-use crate::rules::node::Node;
 use crate::{out, share};
 
 const RULES: &str = "/trine/v1/drop/rules";

@@ -10,10 +10,10 @@ use trine_protocol::text::plural::counted;
 
 use crate::client::block_on;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::url::segment;
 use crate::error::Error;
 use crate::moment::{period, utc};
-use crate::rules::node::Node;
 use crate::{out, share};
 
 const RULES: &str = "/trine/v1/keep/rules";

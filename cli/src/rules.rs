@@ -4,7 +4,6 @@ mod backtest;
 pub mod check;
 mod list;
 mod load;
-pub(crate) mod node;
 mod stored;
 mod test;
 

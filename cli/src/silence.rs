@@ -7,11 +7,11 @@ use trine_protocol::text::plural::counted;
 
 use crate::client::block_on;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::url::segment;
 use crate::error::Error;
 use crate::moment::{seconds, utc};
 use crate::out;
-use crate::rules::node::Node;
 
 const SILENCES: &str = "/trine/v1/silences";
 

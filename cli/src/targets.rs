@@ -6,8 +6,8 @@ use serde_json::Value;
 use trine_protocol::text::columns::{listed, printable};
 
 use super::out;
-use super::rules::node::Node;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::runtime;
 use crate::error::Error;
 

@@ -6,9 +6,9 @@ use trine_protocol::text::size;
 use trine_protocol::usage::{USAGE_PATH, UsageReport, UsageRow};
 
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::error::Error;
 use crate::moment::{period, span};
-use crate::rules::node::Node;
 use crate::{out, share};
 
 /// One long name must not widen the whole table.

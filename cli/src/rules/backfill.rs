@@ -7,10 +7,10 @@ use indicatif::ProgressBar;
 use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind, OperationRequest};
 use trine_protocol::text::plural::counted;
 
-use super::node::Node;
 use super::{check_times, read_for_node};
 use crate::admin::{backfill_details, unless_interrupted};
 use crate::client::connection::{Connection, note_tenant_of_environment};
+use crate::client::node::Node;
 use crate::client::runtime;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};

@@ -9,9 +9,9 @@ use serde::Serialize;
 use trine_protocol::backtest::BacktestEvent;
 use trine_query::rules::past::report::Report;
 
-use super::node::Node;
 use super::{File, check_times, read_for_node};
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::runtime;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};

@@ -7,8 +7,8 @@ use serde_json::Value;
 use trine_protocol::alerting::{Alerting, SentAlert};
 use trine_protocol::text::columns::{listed, printable};
 
-use super::node::Node;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::runtime;
 use crate::error::Error;
 use crate::out;

@@ -9,9 +9,9 @@ use trine_protocol::text::plural::counted;
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 
-use super::node::Node;
 use super::{Part, RulesLanguage, located, name_of, read_each, stored};
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::error::Error;
 use crate::out;
 

@@ -9,8 +9,8 @@ use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, read_stored_group};
 
 use super::name_of;
-use super::node::Node;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::url::segment;
 use crate::error::Error;
 use crate::out;

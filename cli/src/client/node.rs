@@ -26,7 +26,7 @@ impl Node {
     }
 
     /// A request of the admin API, which has the tenant as a parameter.
-    pub(super) fn post(&self, path: &str) -> RequestBuilder {
+    pub(crate) fn post(&self, path: &str) -> RequestBuilder {
         let request = self.client.for_tenant(None).request(Method::POST, path);
         request.query(&self.tenant.iter().map(|tenant| ("tenant", tenant)).collect::<Vec<_>>())
     }
@@ -79,7 +79,7 @@ impl Node {
         Error::Rules(format!("{} gave an unexpected answer: {error}", self.client.url))
     }
 
-    pub(super) fn unreachable(&self, error: &reqwest::Error) -> Error {
+    pub(crate) fn unreachable(&self, error: &reqwest::Error) -> Error {
         Error::Rules(self.client.unreachable(error))
     }
 }
