@@ -11,6 +11,7 @@
 //! reconciler                               follows the metadata
 //! ingest scatter                           carry writes and queries
 //! balancer retention integrity settings    move replicas; remove and check data; apply live settings
+//! jobs                                     starts, retries and restarts background work
 //! discovery context                        finds peers; handles for all services
 //! rpc                                      messages between nodes, clients of peers
 //! shard                                    a shard's replica on this node
@@ -33,6 +34,7 @@ pub mod gossip;
 pub mod host;
 pub mod ingest;
 pub mod integrity;
+mod jobs;
 mod keep;
 pub mod meta;
 pub mod placement;
