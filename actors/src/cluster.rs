@@ -22,6 +22,7 @@ mod notes;
 mod operations;
 mod preflight;
 mod queries;
+pub(crate) mod questions;
 mod recovery;
 mod releases;
 mod roll_call;

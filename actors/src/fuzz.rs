@@ -24,7 +24,7 @@ use crate::{backup, balancer, gossip, rpc, scatter};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 17] = [
+pub const TARGETS: [Decoder; 18] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -41,6 +41,7 @@ pub const TARGETS: [Decoder; 17] = [
     ("backup_catalogue", backup::fuzz::catalogue),
     ("backup_log", backup::fuzz::log),
     ("tier_steps", crate::tier::fuzz_step),
+    ("questions", crate::cluster::questions::fuzz),
     ("bucket_texts", trine_bucket::fuzz::url_and_refusal),
 ];
 
@@ -90,6 +91,10 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "tier_steps" => {
             vec![meta::encode(&(0u32, crate::tier::NodeTier::default())), meta::encode(&(5u32, 1u32, vec!["a"]))]
         }
+        "questions" => vec![
+            meta::encode(&(7u32, vec!["a"], true)),
+            meta::encode(&vec![(7u32, "a", "logs", 3u64, (1i64, 2i64), vec!["t"], true, false)]),
+        ],
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
         "prometheus_configuration" => {

@@ -14,6 +14,7 @@ use trine_store::model::Signal;
 use trine_store::shard::{BlockEntry, Compaction, Manifest, ShardView};
 
 pub use crate::shard::LostBlock;
+pub(super) use lost::GiveUp;
 pub use lost::GiveUpError;
 pub use table::{BlockTable, BlockWindow, ShardBlocks};
 

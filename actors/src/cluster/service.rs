@@ -11,7 +11,7 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_raft::{ProposeError, Readers};
 
 use super::services::Services;
-use super::{blocks, expiry, flush, settings, upgrade};
+use super::{blocks, expiry, flush, questions, settings, upgrade};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::error::wire_text::Refusal;
@@ -27,7 +27,7 @@ use crate::rpc::proto::{
     SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply,
     SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
-use crate::rpc::proto::{SubmitManyReply, SubmitManyRequest};
+use crate::rpc::proto::{AskReply, AskRequest, SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
 use crate::{meta, scraper};
 
@@ -41,8 +41,8 @@ const TOO_FEW: &str = "a majority of the other replicas does not answer";
 /// The service on the node-to-node port.
 #[derive(Clone)]
 pub(super) struct NodeService {
-    context: Arc<NodeContext>,
-    services: Arc<Services>,
+    pub(super) context: Arc<NodeContext>,
+    pub(super) services: Arc<Services>,
 }
 
 impl NodeService {
@@ -355,6 +355,14 @@ impl Node for NodeService {
     async fn keeping(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
         self.check(request.into_inner().to.as_ref())?;
         Ok(Response::new(StepReply { done: self.services.copier.reports().await }))
+    }
+
+    async fn ask(&self, request: Request<AskRequest>) -> Result<Response<AskReply>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        let reply = questions::answer(self, request.kind, &request.question).await;
+        let reply = reply.map_err(|refusal| Status::failed_precondition(refusal.words()))?;
+        Ok(Response::new(AskReply { reply: reply.into() }))
     }
 
     async fn add_counts(&self, request: Request<AddCountsRequest>) -> Result<Response<PartResult>, Status> {

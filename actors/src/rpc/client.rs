@@ -27,6 +27,12 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Time limit for a node to list a shard's blocks.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The connection and the address line for one request.
+pub(crate) struct Call {
+    pub(crate) client: NodeClient<Channel>,
+    pub(crate) to: Option<Addressed>,
+}
+
 /// Connections to peers by node id.
 #[derive(Debug)]
 pub struct Peers {

@@ -14,7 +14,7 @@ use crate::backup::BackupError;
 use crate::context::NodeContext;
 use crate::meta::{decode, encode};
 use crate::rpc::{answer, proto};
-use crate::shard::{LostBlock, ShardHandle};
+use crate::shard::ShardHandle;
 
 /// Time limit for the seal of a round.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(120);
@@ -36,8 +36,6 @@ pub(super) enum Step {
     Doubt { shard: u32, paths: Vec<String> },
     /// Has leaders upload blocks before their last merge.
     Pressed,
-    /// Returns a leader's [`LostBlock`]s among some files, and may have it give them up. From level 4 on.
-    GiveUp { shard: u32, files: Vec<String>, is_confirmed: bool },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -69,16 +67,6 @@ pub(crate) async fn status_of(context: &NodeContext, node: u64) -> Result<NodeTi
     ask(context, node, &Step::Status).await
 }
 
-pub(crate) async fn give_up_at(
-    context: &NodeContext,
-    leader: u64,
-    shard: u32,
-    files: Vec<String>,
-    is_confirmed: bool,
-) -> Result<Vec<LostBlock>, BackupError> {
-    ask(context, leader, &Step::GiveUp { shard, files, is_confirmed }).await
-}
-
 pub(super) async fn check_object(
     context: &NodeContext,
     leader: u64,
@@ -93,7 +81,6 @@ pub(crate) fn fuzz_step(bytes: &[u8]) {
     drop((
         decode::<Step>("step", bytes),
         decode::<Answer<Report>>("step", bytes),
-        decode::<Answer<Vec<LostBlock>>>("step", bytes),
         decode::<Answer<NodeTier>>("step", bytes),
     ));
 }
@@ -117,10 +104,6 @@ impl Keeper {
             Step::Pressed => {
                 self.lock().pressed_at = Some(tokio::time::Instant::now());
                 encode(&Answer::Done(()))
-            }
-            Step::GiveUp { shard, files, is_confirmed } => {
-                let blocks = self.handle(shard)?.give_up(&files, is_confirmed).await;
-                encode(&Answer::Done(blocks.map_err(BackupError::interrupted)?))
             }
             Step::Open => encode(&Answer::Done(self.context.cold.open_objects())),
             Step::Verify { shard, path } => encode(&Answer::Done(self.verify(&self.handle(shard)?, &path).await?)),

@@ -1,14 +1,18 @@
 //! An operator's request to give up the blocks that no replica can read.
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::future::join_all;
+use serde::{Deserialize, Serialize};
 
 use super::ReplicaBlocks;
-use crate::backup::BackupError;
 use crate::cluster::Cluster;
+use crate::context::NodeContext;
+use crate::context::ask::Numbered;
+use crate::error::PeerError;
+use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
 use crate::shard::LostBlock;
-use crate::tier::give_up_at;
 
 /// A failed request to give up blocks. Other shards may have carried it out.
 #[derive(Debug, thiserror::Error)]
@@ -19,8 +23,32 @@ pub enum GiveUpError {
     UnknownShard { shard: u32 },
     #[error("shard {shard} has no leader that answers; see `trine admin status`, and try again")]
     NoLeader { shard: u32 },
-    #[error("shard {shard} has not finished; try again")]
-    Shard { shard: u32, source: BackupError },
+    #[error("shard {shard} has not finished on node {node}; try again")]
+    Shard { shard: u32, node: String, source: PeerError },
+}
+
+/// Asks a shard's leader for the lost blocks among some files, and may have it give them up.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct GiveUp {
+    pub(crate) shard: u32,
+    pub(crate) files: Vec<String>,
+    pub(crate) is_confirmed: bool,
+}
+
+impl Numbered for GiveUp {
+    const KIND: u32 = 1;
+    const LEVEL: Level = Level::FOURTH;
+    /// The leader first asks every replica for a copy of each block.
+    const TIMEOUT: Duration = Duration::from_secs(240);
+
+    type Reply = Vec<LostBlock>;
+}
+
+impl GiveUp {
+    pub(crate) async fn answer(&self, context: &NodeContext) -> Result<Vec<LostBlock>, Refusal> {
+        let handle = context.handles().get(&self.shard).cloned().ok_or(Refusal::ShardNotHere { shard: self.shard })?;
+        handle.give_up(&self.files, self.is_confirmed).await.map_err(|error| Refusal::from_words(&error.to_string()))
+    }
 }
 
 impl Cluster {
@@ -50,8 +78,8 @@ impl Cluster {
         if files.is_empty() {
             return Ok(Vec::new());
         }
-        let blocks = give_up_at(&self.context, leader, shard, Vec::from_iter(files), is_confirmed).await;
-        blocks.map_err(|source| GiveUpError::Shard { shard, source })
+        let blocks = self.context.ask(leader, &GiveUp { shard, files: Vec::from_iter(files), is_confirmed }).await;
+        blocks.map_err(|source| GiveUpError::Shard { shard, node: self.context.node_name(leader), source })
     }
 }
 
