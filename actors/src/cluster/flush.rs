@@ -2,17 +2,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Cluster;
-use crate::error::{PeerError, chain};
-use crate::rpc::{FLUSH_TIMEOUT, answer, proto};
-
-/// Between two rounds of a flush.
-const FLUSH_PAUSE: Duration = Duration::from_millis(100);
-/// Without a shard sealed for so long, what hinders it is told: an election would be over by then.
-const FLUSH_PATIENCE: Duration = Duration::from_secs(10);
+use crate::context::ask::{LeaderQuestion, LeaderReplies, Tally};
+use crate::error::chain;
+use crate::rpc::{FLUSH_TIMEOUT, proto};
 
 /// Result of a flush.
 #[derive(Clone, Debug, Default)]
@@ -28,81 +23,42 @@ impl Cluster {
     /// does not matter as long as its shards are led by others; what moves meanwhile is asked for again.
     pub async fn flush(&self) -> Flushed {
         let deadline = Instant::now() + FLUSH_TIMEOUT;
-        let mut left: BTreeSet<u32> = self.context.meta().shards.keys().copied().collect();
-        let (mut flushed, mut hindrances) = (Flushed::default(), Hindrances::default());
-        let (mut attempt, mut progress) = (0, Instant::now());
-        while !left.is_empty() && Instant::now() < deadline && progress.elapsed() < FLUSH_PATIENCE {
-            if attempt > 0 {
-                tokio::time::sleep(FLUSH_PAUSE).await;
-            }
-            attempt += 1;
-            let mut by_node: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
-            for shard in &left {
-                by_node.entry(self.context.leader_of(*shard, attempt).unwrap_or(0)).or_default().push(*shard);
-            }
-            by_node.remove(&0);
-            let asks = by_node.into_iter().map(|(node, shards)| self.flush_node(node, shards, deadline));
-            for (name, result) in join_all(asks).await {
-                if let Ok(reply) = &result {
-                    flushed.indexes.extend(reply.shards_sealed.iter().copied().zip(reply.indexes.iter().copied()));
-                }
-                let sealed = hindrances.note(name, result);
-                for shard in sealed {
-                    flushed.shards_sealed += u32::from(left.remove(&shard));
-                    progress = Instant::now();
-                }
-            }
-        }
-        flushed.errors = hindrances.tell(&left);
-        flushed
-    }
-
-    async fn flush_node(
-        &self,
-        node: u64,
-        shards: Vec<u32>,
-        deadline: Instant,
-    ) -> (String, Result<proto::FlushReply, PeerError>) {
-        let ask = async {
-            let mut client = self.context.peers.client(node)?;
-            let ask = client.flush(proto::FlushRequest { to: self.context.peers.to(node), shards });
-            answer(deadline.saturating_duration_since(Instant::now()), ask).await
-        };
-        (self.context.node_name(node), ask.await)
+        let shards: BTreeSet<u32> = self.context.meta().shards.keys().copied().collect();
+        let asked = self.context.ask_leaders(shards, &proto::FlushRequest::default(), deadline).await;
+        let errors = unsealed(&asked);
+        let indexes = asked.replies.into_iter().flat_map(|reply| reply.shards_sealed.into_iter().zip(reply.indexes));
+        Flushed { shards_sealed: asked.done.len() as u32, errors, indexes: indexes.collect() }
     }
 }
 
-/// Reasons of each node for the shards that it did not seal last.
-#[derive(Debug, Default)]
-struct Hindrances(BTreeMap<String, Vec<String>>);
+impl LeaderQuestion for proto::FlushRequest {
+    const PAUSE: Duration = Duration::from_millis(100);
+    /// An election would be over by then, so the operator learns the reasons early.
+    const STALL_MAX: Duration = Duration::from_secs(10);
 
-impl Hindrances {
-    /// Takes a node's answer; gives the shards that it sealed.
-    fn note(&mut self, node: String, result: Result<proto::FlushReply, PeerError>) -> Vec<u32> {
-        let (sealed, errors) = match result {
-            Ok(reply) => (reply.shards_sealed, reply.errors),
-            Err(error) => (Vec::new(), vec![chain(&error)]),
-        };
-        if errors.is_empty() {
-            self.0.remove(&node)
-        } else {
-            self.0.insert(node, errors)
-        };
-        sealed
+    fn for_shards(&self, shards: Vec<u32>) -> Self {
+        Self { to: None, shards }
     }
 
-    /// Lists the shards that were not sealed, with the reasons; nothing if all were.
-    fn tell(&self, left: &BTreeSet<u32>) -> Vec<String> {
-        if left.is_empty() {
-            return Vec::new();
-        }
-        let mut told = vec![format!("not sealed: {}", shards_text(left.iter().copied()))];
-        told.extend(self.0.iter().map(|(node, errors)| format!("{node}: {}", errors.join("; "))));
-        if self.0.is_empty() {
-            told.push("no node says that it leads them".to_owned());
-        }
-        told
+    fn tally(reply: &proto::FlushReply) -> Tally<'_> {
+        Tally { done: &reply.shards_sealed, children: &[], errors: &reply.errors }
     }
+}
+
+/// Lists the shards that were not sealed, with the reasons; nothing if all were.
+fn unsealed(asked: &LeaderReplies<proto::FlushReply>) -> Vec<String> {
+    if asked.left.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = vec![format!("not sealed: {}", shards_text(asked.left.iter().copied()))];
+    lines.extend(asked.hindrances.iter().map(|(node, errors)| match errors {
+        Ok(errors) => format!("{node}: {}", errors.join("; ")),
+        Err(error) => format!("{node}: {}", chain(error)),
+    }));
+    if asked.hindrances.is_empty() {
+        lines.push("no node says that it leads them".to_owned());
+    }
+    lines
 }
 
 /// `shard 3`, or `shards 3, 4`.
@@ -123,21 +79,18 @@ pub(super) fn grouped(reasons: impl IntoIterator<Item = (u32, String)>) -> Vec<S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::PeerError;
 
     #[test]
-    fn every_cause_is_told_once_and_what_got_over_is_not() {
-        let mut hindrances = Hindrances::default();
+    fn every_cause_is_told_once() {
+        let mut asked = LeaderReplies::new(BTreeSet::from([7]));
+        assert_eq!(unsealed(&asked), ["not sealed: shard 7", "no node says that it leads them"]);
         let errors = grouped([(3, "its disk is full".to_owned()), (0, "its disk is full".to_owned())]);
-        let refused = proto::FlushReply { shards_sealed: vec![1], errors, indexes: vec![7] };
-        assert_eq!(hindrances.note("n1".into(), Ok(refused)), [1]);
-        hindrances.note("n2".into(), Err(PeerError::Silent));
-        hindrances.note("n3".into(), Err(PeerError::Silent));
-        hindrances.note("n3".into(), Ok(proto::FlushReply { shards_sealed: vec![2], ..Default::default() }));
-        let left = BTreeSet::from([0, 3]);
+        asked.hindrances = BTreeMap::from([("n1".to_owned(), Ok(errors)), ("n2".to_owned(), Err(PeerError::Silent))]);
+        asked.left = BTreeSet::from([0, 3]);
         let wanted = ["not sealed: shards 0, 3", "n1: shards 0, 3: its disk is full", "n2: does not answer"];
-        assert_eq!(hindrances.tell(&left), wanted);
-        assert!(hindrances.tell(&BTreeSet::new()).is_empty());
-        let unknown = Hindrances::default().tell(&BTreeSet::from([7]));
-        assert_eq!(unknown, ["not sealed: shard 7", "no node says that it leads them"]);
+        assert_eq!(unsealed(&asked), wanted);
+        asked.left.clear();
+        assert!(unsealed(&asked).is_empty());
     }
 }

@@ -1,6 +1,6 @@
 //! Deleting series: a request is recorded in the metadata, then applied by every shard. Who took it waits for that;
 //! should it end before, the metadata's leader brings it to its end.
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,15 +13,16 @@ use trine_store::limits::{DeleteSeries, DeleteStep, LinesStep};
 
 use crate::backup::draw_deletion_id;
 use crate::context::NodeContext;
-use crate::error::{PeerError, chain};
+use crate::context::ask::{LeaderQuestion, Tally};
+use crate::error::chain;
 use crate::host::level::Level;
 use crate::meta::{self, Command};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use crate::shard::ShardHandle;
 
 /// Time that a request waits for all shards.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
-/// Between two rounds over the shards that are left.
+/// Pause between two tries to record a request.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Interval at which the metadata leader looks for requests that are not done.
 const FINISH_TICK: Duration = Duration::from_secs(5);
@@ -125,56 +126,28 @@ async fn finish_one(context: &Arc<NodeContext>, id: u64, delete: &[u8], deadline
 /// Has the leaders of some shards propose a request. Returns the shards that hide log lines for it afterwards.
 pub(crate) async fn in_shards(
     context: &Arc<NodeContext>,
-    mut left: BTreeSet<u32>,
+    shards: BTreeSet<u32>,
     request: &proto::DeleteRequest,
     deadline: Instant,
 ) -> Result<BTreeSet<u32>, NotApplied> {
-    let (mut reasons, mut hiding) = (Vec::new(), BTreeSet::new());
-    let mut asked = left.clone();
-    let mut attempt = 0;
-    while !left.is_empty() {
-        if attempt > 0 {
-            if Instant::now() >= deadline {
-                return Err(NotApplied::Shards { shards: left, reasons });
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-        attempt += 1;
-        let mut by_node: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
-        for shard in &left {
-            by_node.entry(context.leader_of(*shard, attempt).unwrap_or(0)).or_default().push(*shard);
-        }
-        let asks = by_node.into_iter().map(|(node, shards)| ask(context, node, shards, request, deadline));
-        reasons.clear();
-        for (node, result) in join_all(asks).await {
-            match result {
-                Ok(reply) => {
-                    left.retain(|shard| !reply.shards_done.contains(shard));
-                    hiding.extend(reply.shards_hiding);
-                    // A new shard lacks the request if its split came first.
-                    left.extend(reply.children.into_iter().filter(|child| asked.insert(*child)));
-                    reasons.extend(reply.errors);
-                }
-                Err(error) => reasons.push(format!("{node}: {}", chain(&error))),
-            }
-        }
+    let asked = context.ask_leaders(shards, request, deadline).await;
+    if asked.left.is_empty() {
+        return Ok(asked.replies.into_iter().flat_map(|reply| reply.shards_hiding).collect());
     }
-    Ok(hiding)
+    let hindrances = asked.hindrances.into_iter();
+    let reasons =
+        hindrances.flat_map(|(node, errors)| errors.unwrap_or_else(|error| vec![format!("{node}: {}", chain(&error))]));
+    Err(NotApplied::Shards { shards: asked.left, reasons: reasons.collect() })
 }
 
-async fn ask(
-    context: &NodeContext,
-    node: u64,
-    shards: Vec<u32>,
-    request: &proto::DeleteRequest,
-    deadline: Instant,
-) -> (String, Result<proto::DeleteReply, PeerError>) {
-    let asked = async {
-        let mut client = context.peers.client(node)?;
-        let request = proto::DeleteRequest { to: context.peers.to(node), shards, ..request.clone() };
-        answer(deadline.saturating_duration_since(Instant::now()), client.delete(request)).await
-    };
-    (context.node_name(node), asked.await)
+impl LeaderQuestion for proto::DeleteRequest {
+    fn for_shards(&self, shards: Vec<u32>) -> Self {
+        Self { shards, ..self.clone() }
+    }
+
+    fn tally(reply: &proto::DeleteReply) -> Tally<'_> {
+        Tally { done: &reply.shards_done, children: &reply.children, errors: &reply.errors }
+    }
 }
 
 /// Proposes a request in those of its shards that this node leads.
