@@ -189,6 +189,7 @@ fn logs() -> [Vec<Command>; 2] {
         Command::ChangeTier(meta::TierChange::Enable { folder: "/f".to_owned() }),
         Command::ChangeTier(meta::TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }),
         Command::ChangeWriters(meta::WritersChange::Issue { process: 1, nonce: 2 }),
+        Command::StopBackupsTo { to: "/b".into() },
     ];
     [sample(), [first, sample(), last].concat()]
 }

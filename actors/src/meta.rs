@@ -8,6 +8,7 @@ mod election;
 mod envelope;
 mod error;
 mod export;
+mod folders;
 mod line_deletes;
 mod machine;
 mod operations;
@@ -40,6 +41,8 @@ pub use error::Error;
 pub(crate) use export::{
     Export, SPARE_FILE, decode_export, encode_export, mend_export, read_export, read_spare, write_export, write_spare,
 };
+pub use folders::Folders;
+pub(crate) use folders::{IdleFolder, Target};
 pub use line_deletes::{LineDelete, LineDeleteChange, LineDeleteState, LineDeletes};
 pub use machine::MetaMachine;
 pub use operations::{

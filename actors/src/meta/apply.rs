@@ -158,10 +158,8 @@ impl MetaState {
             Command::RevokeToken { name } => replied(self.revoke_token(&name)),
             Command::ChangeLineDeletes(change) => replied(self.change_line_deletes(change)),
             Command::EndTask { id, at_ms, outcome } => self.end_task(&id, at_ms, outcome),
-            Command::StopBackups => {
-                self.backups.plan = None;
-                Reply::Done
-            }
+            Command::StopBackups => self.stop_backups(),
+            Command::StopBackupsTo { to } => self.stop_backups_to(&to),
             Command::BeginRestore(new) => replied(self.begin_restore(*new)),
             Command::ConfirmRestore => replied(self.confirm_restore()),
             Command::FinishSplit { done, leader } => self.finish_split(done, leader),

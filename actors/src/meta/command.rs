@@ -241,6 +241,10 @@ pub enum Command {
     RewindTimes {
         now_ms: u64,
     },
+    /// Ends the plan of backups if it has this directory, so a retry leaves the tier's schedule alone. From level 4 on.
+    StopBackupsTo {
+        to: String,
+    },
 }
 
 /// Answer to a command.

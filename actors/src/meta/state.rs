@@ -231,6 +231,9 @@ pub struct MetaState {
     /// From level 4 on.
     #[serde(skip)]
     pub restore_route: Option<super::RestoreRoute>,
+    /// From level 4 on.
+    #[serde(skip)]
+    pub folders: super::Folders,
     #[serde(skip)]
     pub views: Arc<SavedViews>,
     /// Whether the cluster was founded at level 3 or later.

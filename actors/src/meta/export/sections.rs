@@ -51,6 +51,7 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         tier,
         writers,
         restore_route,
+        folders,
         views,
         has_new_defaults,
         savings,
@@ -64,6 +65,7 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         Section { level: Level::THIRD, fields: vec![has_new_defaults] },
         Section { level: Level::THIRD, fields: vec![savings] },
         Section { level: Level::FOURTH, fields: vec![writers, restore_route] },
+        Section { level: Level::FOURTH, fields: vec![folders] },
     ]
 }
 
