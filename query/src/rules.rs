@@ -10,7 +10,6 @@ pub mod group;
 mod hold;
 pub mod overlay;
 pub mod past;
-pub mod silences;
 pub mod status;
 pub mod unit_test;
 mod waves;

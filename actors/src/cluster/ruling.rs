@@ -1,6 +1,6 @@
 //! Rules and alerts of the cluster, for the surfaces.
 use trine_collect::live::Configuration;
-use trine_query::rules::silences::{Alerting, NewSilence};
+use trine_protocol::alerting::{Alerting, NewSilence};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
 use super::Cluster;

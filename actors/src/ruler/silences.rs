@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use trine_collect::discovery::Labels;
 use trine_collect::http::root_cause;
+use trine_protocol::alerting::{Alerting, Matcher, NewSilence, SentAlert, Silence};
 use trine_query::go::template::url_encode;
-use trine_query::rules::silences::{Alerting, Matcher, NewSilence, SentAlert, Silence};
 use trine_query::rules::status::AlertState;
 
 use super::Ruler;

@@ -12,8 +12,8 @@ use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use trine_collect::discovery::Labels;
 use trine_collect::http::{HttpError, HttpLimits};
+use trine_protocol::alerting::Matcher;
 use trine_query::go::template::url_encode;
-use trine_query::rules::silences::Matcher;
 
 use super::group::{Group, relabelled};
 use super::message::rfc_3339;
