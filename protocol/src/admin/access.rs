@@ -10,6 +10,7 @@ pub struct AdminToken {
     pub scopes: Vec<String>,
     /// Names of tenants, or patterns with `*`.
     pub tenants: Vec<String>,
+    #[schema(required)]
     pub expires_unix_ms: Option<u64>,
     /// Values that clients may send, oldest first.
     pub values: Vec<AdminTokenValue>,
@@ -20,10 +21,13 @@ pub struct AdminToken {
 pub struct AdminTokenValue {
     pub made_unix_ms: u64,
     /// Time from which on the value is refused, if it ends before its token.
+    #[schema(required)]
     pub ends_unix_ms: Option<u64>,
     /// Latest use since the nodes started.
+    #[schema(required)]
     pub last_used_unix_ms: Option<u64>,
     /// Address of the client that used it.
+    #[schema(required)]
     pub last_used_from: Option<String>,
 }
 
@@ -69,6 +73,7 @@ pub struct AdminAccess {
     pub silent: Vec<String>,
     /// Open receivers, listeners without TLS, weak keys and certificates that end soon, with the name of the node.
     #[serde(default)]
+    #[schema(required)]
     pub weak_points: Vec<String>,
 }
 
@@ -78,6 +83,7 @@ pub struct AdminRefused {
     /// Node that got them.
     pub node: String,
     /// Address of the client.
+    #[schema(required)]
     pub from: Option<String>,
     /// Name that the client gives itself.
     pub client: String,

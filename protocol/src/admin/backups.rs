@@ -10,6 +10,7 @@ pub struct AdminBackups {
     /// Id of the cluster that has written the backups.
     pub cluster: String,
     /// Schedule of the answering cluster; null if it has none.
+    #[schema(required)]
     pub schedule: Option<AdminBackupSchedule>,
     /// Backups, oldest first.
     pub backups: Vec<AdminBackup>,
@@ -17,9 +18,11 @@ pub struct AdminBackups {
     pub problems: Vec<String>,
     /// Newest time behind the newest backup that can be restored, in Unix ms; null if there is none.
     #[serde(default)]
+    #[schema(required)]
     pub archived_until_ms: Option<u64>,
     /// The first 100 files in which verifications have found damage.
     #[serde(default)]
+    #[schema(required)]
     pub damaged_files: Vec<String>,
 }
 
@@ -54,6 +57,7 @@ pub struct AdminBackup {
     pub restorable_from_ms: u64,
     /// Whether the backup needs one of the damaged files.
     #[serde(default)]
+    #[schema(required)]
     pub damaged: bool,
 }
 
@@ -79,8 +83,10 @@ pub struct AdminRestore {
     /// Whether an operator has confirmed the restore. Until then the cluster sends no alerts and accepts no restored token.
     pub confirmed: bool,
     /// Directory of the backup; null unless the cluster was restored.
+    #[schema(required)]
     pub from: Option<String>,
     /// Time that was restored, in Unix ms; null unless the cluster was restored.
+    #[schema(required)]
     pub at_ms: Option<u64>,
     /// Number of restored tokens that wait for the confirmation.
     pub held_tokens: u64,

@@ -23,6 +23,7 @@ pub struct AdminTenantCardinality {
     /// Number of different pairs of a label and a value.
     pub label_pairs: u64,
     /// Label that has the most values within one metric.
+    #[schema(required)]
     pub offender: Option<AdminOffender>,
     /// Metrics with the most series.
     pub metrics: Vec<AdminMetricCardinality>,

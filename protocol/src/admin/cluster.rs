@@ -18,11 +18,13 @@ pub struct AdminCluster {
     /// Number of replicas that each shard should have.
     pub replicas: u32,
     /// Leader of the metadata group, if known.
+    #[schema(required)]
     pub metadata_leader: Option<String>,
     /// Shards without a known leader. Empty in a healthy cluster.
     pub shards_without_leader: Vec<u32>,
     /// Settings of the answering node that endanger data, and a restore that waits for its confirmation.
     #[serde(default)]
+    #[schema(required)]
     pub warnings: Vec<String>,
 }
 
@@ -38,6 +40,7 @@ pub struct AdminNode {
     /// Address of the listener for other nodes, as `host:port`.
     pub address: String,
     /// Address of the main HTTP listener, as `host:port`, if known.
+    #[schema(required)]
     pub http_address: Option<String>,
     pub zone: String,
     pub version: String,
@@ -52,6 +55,7 @@ pub struct AdminNode {
     pub memory_budget_bytes: u64,
     /// Use of the shares of the budget. Empty for a node that does not answer or is older than 0.3.0.
     #[serde(default)]
+    #[schema(required)]
     pub memory_shares: Vec<AdminMemoryShare>,
     /// Bytes in the data directory.
     pub disk_used_bytes: u64,
@@ -59,18 +63,23 @@ pub struct AdminNode {
     pub disk_free_bytes: u64,
     /// Whether the node refuses writes, because less than `storage.disk_reserve_bytes` is free.
     #[serde(default)]
+    #[schema(required)]
     pub disk_full: bool,
     /// End of the node's maintenance, in Unix ms; null if it is not in maintenance.
     #[serde(default)]
+    #[schema(required)]
     pub maintenance_until_unix_ms: Option<u64>,
     /// Whether the node's replicas are moving to other nodes.
     #[serde(default)]
+    #[schema(required)]
     pub draining: bool,
     /// Whether the node is drained: it holds no data and can be stopped.
     #[serde(default)]
+    #[schema(required)]
     pub drained: bool,
     /// Share of data that the node gets, as a percentage of that of other nodes.
     #[serde(default = "full_weight")]
+    #[schema(required)]
     pub weight: u32,
 }
 
@@ -81,6 +90,7 @@ pub struct AdminMemoryShare {
     /// Estimate of the bytes in use.
     pub used_bytes: u64,
     /// Limit of the share; null if it has none of its own.
+    #[schema(required)]
     pub max_bytes: Option<u64>,
 }
 
@@ -91,6 +101,7 @@ pub struct AdminReplica {
     pub node: String,
     pub voter: bool,
     /// Log index up to which the replica has applied the log; null if its node does not answer.
+    #[schema(required)]
     pub matched: Option<u64>,
 }
 
@@ -98,17 +109,24 @@ pub struct AdminReplica {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminShard {
     pub shard: u32,
+    #[schema(required)]
     pub leader: Option<String>,
     pub term: u64,
     pub replicas: Vec<AdminReplica>,
+    #[schema(required)]
     pub last_log: Option<u64>,
+    #[schema(required)]
     pub committed: Option<u64>,
+    #[schema(required)]
     pub applied: Option<u64>,
     pub slots_count: u32,
     /// Bytes in memory that are not sealed into blocks yet.
+    #[schema(required)]
     pub head_bytes: Option<u64>,
     /// Number of sealed blocks.
+    #[schema(required)]
     pub blocks_count: Option<u64>,
+    #[schema(required)]
     pub blocks_bytes: Option<u64>,
 }
 

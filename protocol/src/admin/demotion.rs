@@ -18,6 +18,7 @@ pub struct AdminDemotion {
     /// Time of the first sample without the label, Unix ms.
     pub from_unix_ms: i64,
     /// Time of the first sample that keeps the label again, Unix ms; null while no end is set.
+    #[schema(required)]
     pub until_unix_ms: Option<i64>,
     /// Whether current samples lose the label.
     pub in_effect: bool,
@@ -55,6 +56,7 @@ pub struct RestoreRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DemotionOutcome {
     /// The new demotion; null after a dry run.
+    #[schema(required)]
     pub demotion: Option<AdminDemotion>,
     /// Number of series that have the label and a current sample.
     pub series: u64,
@@ -65,6 +67,7 @@ pub struct DemotionOutcome {
     /// Largest number of sources of one such series.
     pub sources_most: u64,
     /// Reason why the request is refused without `force`; null if it is not.
+    #[schema(required)]
     pub objection: Option<String>,
     /// Warnings about data that the counts lack.
     pub warnings: Vec<String>,

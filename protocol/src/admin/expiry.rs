@@ -15,6 +15,7 @@ pub struct AdminExpiry {
 pub struct AdminExpiryNode {
     pub node: String,
     /// Reason why the node did not answer, or could not save a change. All other fields are then empty.
+    #[schema(required)]
     pub error: Option<String>,
     pub clock_unix_ms: u64,
     /// Unconfirmed jump of the clock in seconds, negative for one back. 0 if there is none.
@@ -33,7 +34,9 @@ pub struct AdminSizeLimit {
     /// `in_force`, `waiting`, `undone`, or `tier` for a limit that only evicts.
     pub state: String,
     /// The limit that deletes now; null if there is none.
+    #[schema(required)]
     pub in_force_bytes: Option<u64>,
     /// Running time in seconds until a waiting limit is in force.
+    #[schema(required)]
     pub wait_s: Option<u64>,
 }

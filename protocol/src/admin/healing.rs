@@ -16,6 +16,7 @@ pub struct AdminHealingRecord {
     pub kind: String,
     /// Progress: `quarantined`, `healing`, `healed` or `failed`.
     pub state: String,
+    #[schema(required)]
     pub shard: Option<u32>,
     /// Name of the damaged thing, such as `replica 17` or a file.
     pub what: String,
@@ -24,6 +25,7 @@ pub struct AdminHealingRecord {
     /// Progress of the repair, or advice if the node cannot repair it.
     pub detail: String,
     /// Directory of the damaged files, below `quarantine` in the node's data directory; null if no files were kept.
+    #[schema(required)]
     pub files: Option<String>,
 }
 
@@ -31,6 +33,7 @@ pub struct AdminHealingRecord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminReplacement {
     /// Number of the shard; null for the metadata group.
+    #[schema(required)]
     pub shard: Option<u32>,
     pub replica: u64,
     /// Name of the old replica's node, or its id if the cluster has forgotten the node.
@@ -39,10 +42,13 @@ pub struct AdminReplacement {
     pub lost: bool,
     /// Id of the new replica.
     pub successor: u64,
+    #[schema(required)]
     pub successor_node: Option<String>,
     /// Log index that the new replica has reached; null if its node does not answer.
+    #[schema(required)]
     pub matched: Option<u64>,
     /// Last log index of the leader; null if it does not answer.
+    #[schema(required)]
     pub last_log: Option<u64>,
 }
 
@@ -57,6 +63,7 @@ pub struct AdminHealing {
     pub retiring: Vec<String>,
     /// Nodes that are drained: they hold no data and can be stopped.
     #[serde(default)]
+    #[schema(required)]
     pub drained: Vec<String>,
     /// Nodes that do not answer. Their damage is missing from `records`.
     pub silent: Vec<String>,

@@ -11,6 +11,7 @@ pub struct AdminLedger {
     /// Sums over the cluster, by tenant and signal.
     pub facts: Vec<AdminLedgerRow>,
     /// Start of the last recount, Unix ms; null unless it covered all shards.
+    #[schema(required)]
     pub counted_unix_ms: Option<u64>,
     /// Facts that clients sent to each node, since the start of the node.
     pub nodes: Vec<AdminIntake>,
@@ -31,8 +32,10 @@ pub struct AdminLedgerRow {
     pub rejected_by_reason: Vec<AdminRejected>,
     /// Sum of `dropped_by_rule`.
     #[serde(default)]
+    #[schema(required)]
     pub dropped: u64,
     #[serde(default)]
+    #[schema(required)]
     pub dropped_by_rule: Vec<AdminDropped>,
     /// Facts of failed requests. They may be stored. If the client repeats the request, all of them are.
     pub unclear: u64,
@@ -54,10 +57,13 @@ pub struct AdminLedgerRow {
     pub deleted: u64,
     /// Those of `deleted` that were in lost blocks which an operator has given up.
     #[serde(default)]
+    #[schema(required)]
     pub lost: u64,
     /// Facts that queries could see at the last recount. At that time, `applied = readable + shadowed + expired + deleted`.
+    #[schema(required)]
     pub readable: Option<u64>,
     /// Facts that queries could not see at the last recount, because an older fact has the same key.
+    #[schema(required)]
     pub shadowed: Option<u64>,
 }
 
@@ -80,8 +86,10 @@ pub struct AdminDropped {
 pub struct AdminIntake {
     pub node: String,
     /// Reason why the node did not answer. All other fields are then empty.
+    #[schema(required)]
     pub unreachable: Option<String>,
     /// Start of the node, Unix ms. Its counts begin there.
+    #[schema(required)]
     pub since_unix_ms: Option<u64>,
     pub rows: Vec<AdminIntakeRow>,
 }
@@ -95,6 +103,7 @@ pub struct AdminIntakeRow {
     pub acknowledged: u64,
     pub rejected: Vec<AdminRejected>,
     #[serde(default)]
+    #[schema(required)]
     pub dropped: Vec<AdminDropped>,
     pub unclear: u64,
     pub in_flight: u64,
@@ -112,6 +121,7 @@ pub struct AdminBooks {
     /// Log index at which the account begins.
     pub since: u64,
     /// Reason why the replica has no account.
+    #[schema(required)]
     pub closed: Option<String>,
     pub rows: Vec<AdminBooksRow>,
 }
@@ -130,12 +140,15 @@ pub struct AdminBooksRow {
     pub deleted: u64,
     /// Facts that have left the replica's blocks because a split gave their slots to another shard.
     #[serde(default)]
+    #[schema(required)]
     pub moved: u64,
     /// Those of `deleted` that were in lost blocks which an operator has given up.
     #[serde(default)]
+    #[schema(required)]
     pub lost: u64,
     /// Facts that the shard got from another shard by a split. Both shards count them as applied.
     #[serde(default)]
+    #[schema(required)]
     pub inherited: u64,
 }
 
@@ -144,6 +157,7 @@ pub struct AdminBooksRow {
 pub struct AdminVerification {
     /// Whether all figures agree; null while a node counts, or if a node has not counted since its start, does not answer, or
     /// could not count a replica.
+    #[schema(required)]
     pub balanced: Option<bool>,
     /// One row a node, ordered by name.
     pub nodes: Vec<AdminVerificationNode>,
@@ -153,6 +167,7 @@ pub struct AdminVerification {
     pub facts: Vec<AdminVerifiedRow>,
     /// Shards without a leader. Their facts are on disk, but queries see them only once a majority of the replicas is back.
     #[serde(default)]
+    #[schema(required)]
     pub shards_without_leader: Vec<u32>,
 }
 
@@ -161,11 +176,14 @@ pub struct AdminVerification {
 pub struct AdminVerificationNode {
     pub node: String,
     /// Reason why the node did not answer. All other fields are then empty.
+    #[schema(required)]
     pub unreachable: Option<String>,
     pub running: bool,
     /// Start of the recount, Unix ms; null if there was none.
+    #[schema(required)]
     pub started_unix_ms: Option<u64>,
     /// End of the recount, Unix ms; null while it is running.
+    #[schema(required)]
     pub finished_unix_ms: Option<u64>,
     pub shards_total: u64,
     pub shards_done: u64,
@@ -183,6 +201,7 @@ pub struct AdminVerificationNode {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminImbalance {
     /// Number of the shard; null if the figures are those of requests to a node.
+    #[schema(required)]
     pub shard: Option<u32>,
     pub node: String,
     pub tenant: String,

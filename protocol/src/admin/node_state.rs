@@ -33,6 +33,7 @@ pub enum NodeState {
 pub struct NodeMaintenance {
     pub name: String,
     /// End of the maintenance, in Unix ms; null if the node is active.
+    #[schema(required)]
     pub maintenance_until_unix_ms: Option<u64>,
 }
 

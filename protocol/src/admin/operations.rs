@@ -163,6 +163,7 @@ pub struct AdminShare {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminOperation {
     /// Null for a dry run.
+    #[schema(required)]
     pub id: Option<String>,
     pub kind: OperationKind,
     /// Nodes that are drained or replaced.
@@ -172,6 +173,7 @@ pub struct AdminOperation {
     pub automatic: bool,
     pub began_unix_ms: u64,
     /// Null while the operation is open.
+    #[schema(required)]
     pub ended_unix_ms: Option<u64>,
     /// Generation of the layout. It rises with every change of a shard's replicas.
     pub generation: u64,
@@ -183,6 +185,7 @@ pub struct AdminOperation {
     /// Rate of the last seconds, of all nodes together.
     pub bytes_per_s: u64,
     /// Estimate of the remaining time, in seconds; null if nothing is being copied.
+    #[schema(required)]
     pub eta_s: Option<u64>,
     /// Replicas that cannot move, blocks that a restore lacks, and the reasons of a failure.
     pub problems: Vec<String>,
@@ -192,18 +195,23 @@ pub struct AdminOperation {
     pub shares: Vec<AdminShare>,
     /// Only for a backfill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub backfill: Option<AdminBackfill>,
     /// Directory of a backup, verification or restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub directory: Option<String>,
     /// Id of the backup that is made, verified or restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub backup: Option<String>,
     /// Bytes that a backup has added to its directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub copied_bytes: Option<u64>,
     /// Time that is restored, in Unix ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub at_ms: Option<u64>,
     /// Deletions after the restored time, oldest first. Only the answer to the request for a restore has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -213,18 +221,23 @@ pub struct AdminOperation {
     pub warnings: Vec<String>,
     /// Number of shards that are restored, or that a split makes of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub shards: Option<u64>,
     /// Shard that is split.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub shard: Option<u32>,
     /// Numbers of the shards that a split makes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub new_shards: Option<Vec<u32>>,
     /// Tenant and name of the rule whose traces are copied, as `TENANT/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub keep_rule: Option<String>,
     /// Share of the stored time that a keep rule has searched, in percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub done_percent: Option<u32>,
 }
 
@@ -250,6 +263,7 @@ pub struct AdminBackfill {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminOperations {
     /// Reason why nothing is balanced by itself now; null if it is.
+    #[schema(required)]
     pub balancing_paused: Option<String>,
     /// The latest operation first.
     pub operations: Vec<AdminOperation>,

@@ -14,13 +14,16 @@ pub struct AdminScrub {
 pub struct AdminScrubNode {
     pub node: String,
     /// Reason why the node did not answer. All other fields are then empty.
+    #[schema(required)]
     pub unreachable: Option<String>,
     pub running: bool,
     /// Whether the schedule started the scrub. Otherwise a request did.
     pub scheduled: bool,
     /// Start of the scrub, Unix ms; null if there was none.
+    #[schema(required)]
     pub started_unix_ms: Option<u64>,
     /// End of the scrub, Unix ms; null while it is running.
+    #[schema(required)]
     pub finished_unix_ms: Option<u64>,
     pub shards_total: u64,
     pub shards_done: u64,

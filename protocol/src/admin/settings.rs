@@ -31,6 +31,7 @@ pub enum AdminChangeState {
 pub struct AdminSettingsChange {
     pub id: u64,
     /// Tenant whose settings change; null for the whole cluster.
+    #[schema(required)]
     pub tenant: Option<String>,
     /// New values, by setting. `default` means that the cluster's value counts for the tenant again.
     pub settings: BTreeMap<String, String>,
@@ -77,6 +78,7 @@ pub struct AdminLimits {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AdminLimit {
     /// Tenant whose own value this is; null for the value of all tenants without one.
+    #[schema(required)]
     pub tenant: Option<String>,
     /// Signal, and the name of the limit in Mimir, Loki or Tempo.
     pub name: String,
@@ -84,10 +86,13 @@ pub struct AdminLimit {
     pub value: String,
     /// Present use, in the unit of the limit. Only for rates and for active series and streams of one tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub used: Option<f64>,
     #[serde(default)]
+    #[schema(required)]
     pub description: String,
     /// The node's own bound, which applies while the value is `off`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub applies: Option<String>,
 }

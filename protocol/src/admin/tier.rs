@@ -9,16 +9,20 @@ pub struct AdminTier {
     pub cluster: String,
     pub state: AdminTierState,
     /// URL or path of the cluster's folder; null without a tier.
+    #[schema(required)]
     pub folder: Option<String>,
     /// Directory of the scheduled backups; null without a schedule.
+    #[schema(required)]
     pub backups_to: Option<String>,
     /// Values of `tier.local.*`, by signal.
     pub local: std::collections::BTreeMap<String, String>,
     pub nodes: Vec<AdminTierNode>,
+    #[schema(required)]
     pub last_sweep: Option<AdminSweep>,
     /// Folders of other clusters that this one still needs.
     pub borrows_from: Vec<String>,
     /// Ids of the clusters that need this one's folder; null if they were not asked for, or the bucket does not answer.
+    #[schema(required)]
     pub pins: Option<Vec<String>>,
 }
 
@@ -65,6 +69,7 @@ pub struct AdminTierNode {
     /// Bytes of these requests.
     pub read_bytes: u64,
     /// A current outage, or the failure of a block.
+    #[schema(required)]
     pub problem: Option<String>,
 }
 
@@ -82,6 +87,7 @@ pub struct AdminSweep {
     /// Objects that a replica needs and the bucket lacks.
     pub missing: u64,
     /// Reason why it ended early. The figures are then those of an earlier sweep.
+    #[schema(required)]
     pub problem: Option<String>,
 }
 

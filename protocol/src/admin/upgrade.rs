@@ -12,6 +12,7 @@ pub struct AdminUpgrade {
     /// Whether an operator keeps the cluster at its level.
     pub held: bool,
     /// Time at which the cluster rises to the newest level by itself, in Unix ms; null if it does not.
+    #[schema(required)]
     pub finalize_unix_ms: Option<u64>,
     pub nodes: Vec<AdminUpgradeNode>,
 }
@@ -24,6 +25,7 @@ pub struct AdminUpgradeNode {
     /// Highest feature level that the node's release knows.
     pub level: u32,
     /// Reason why the node keeps the cluster at its level; null if it does not.
+    #[schema(required)]
     pub blocks: Option<String>,
 }
 
