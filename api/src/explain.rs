@@ -29,6 +29,27 @@ pub(crate) fn routes() -> Router<Api> {
     Router::new().route(PATH, call::query(Family::Admin, "explain", route))
 }
 
+/// Finds the differences between a time range and its baseline. A request names exactly one subject.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/explain",
+    tag = "explain",
+    operation_id = "explain",
+    params(
+        ("service" = Option<String>, Query, description = "Subject: the name of a service."),
+        ("alert" = Option<String>, Query, description = "Subject: the name of an alert."),
+        ("promql" = Option<String>, Query, description = "Subject: a PromQL query."),
+        ("logql" = Option<String>, Query, description = "Subject: a LogQL query."),
+        ("traceql" = Option<String>, Query, description = "Subject: a TraceQL query."),
+        ("label" = Option<Vec<String>>, Query, description = "`name=value` of the alert."),
+        ("start" = Option<String>, Query, description = "Unix seconds or RFC 3339, like all times."),
+        ("end" = Option<String>, Query, description = "End of the range."),
+        ("baseline_start" = Option<String>, Query, description = "Start of another baseline."),
+        ("baseline_end" = Option<String>, Query, description = "End of another baseline."),
+        ("plots" = Option<bool>, Query, description = "`false` leaves the plots out.")
+    ),
+    responses((status = 200, body = Object), (status = 400, description = "a parameter is not valid"))
+)]
 async fn route(call: Call) -> Outcome {
     let (explanation, completeness) = answer(&call).await?;
     Ok(reply::complete(reply::document(&explanation)?, &completeness))

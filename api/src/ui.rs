@@ -4,8 +4,8 @@
 mod files;
 pub(crate) mod home;
 pub(crate) mod links;
-mod overview;
-mod views;
+pub(crate) mod overview;
+pub(crate) mod views;
 
 use axum::Router;
 use axum::extract::{Path, Request};

@@ -2,22 +2,27 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Answer of `GET /trine/v1/alerting`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Alerting {
     /// 0: alerts go nowhere.
+    #[schema(required)]
     pub alertmanagers: usize,
     /// The reason why alerts may reach nobody, with the remedy.
+    #[schema(required)]
     pub problem: Option<String>,
     /// Firing alerts that an Alertmanager has.
+    #[schema(required)]
     pub alerts: Vec<SentAlert>,
     /// Active and pending silences.
+    #[schema(required)]
     pub silences: Vec<Silence>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SentAlert {
     /// The labels that the rule gave it.
     pub labels: BTreeMap<String, String>,
@@ -26,7 +31,7 @@ pub struct SentAlert {
 }
 
 /// Times are Unix ms.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Silence {
     pub id: String,
     pub matchers: Vec<Matcher>,
@@ -37,7 +42,7 @@ pub struct Silence {
 }
 
 /// A matcher in the form of Alertmanager's API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Matcher {
     pub name: String,
@@ -76,7 +81,7 @@ impl std::fmt::Display for Matcher {
 }
 
 /// Body of `POST /trine/v1/silences`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewSilence {
     pub matchers: Vec<Matcher>,
@@ -87,7 +92,7 @@ pub struct NewSilence {
     pub created_by: Option<String>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CreatedSilence {
     pub id: String,
 }

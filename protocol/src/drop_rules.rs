@@ -2,11 +2,12 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::text::plural::counted;
 
 /// A request for a rule. An unknown field is an error, because a misspelt `dry_run` must drop nothing.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NewDropRule {
     pub name: String,
@@ -22,7 +23,7 @@ pub struct NewDropRule {
 }
 
 /// A rule, which applies to facts whose own time is in `from_ms..until_ms`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ListedDropRule {
     pub name: String,
     pub signal: String,
@@ -30,25 +31,28 @@ pub struct ListedDropRule {
     pub keep: f64,
     pub from_ms: i64,
     /// Null until the rule is removed.
+    #[schema(required)]
     pub until_ms: Option<i64>,
     /// Facts that rules of this name have dropped, since the start of each node.
     pub dropped: u64,
 }
 
 /// A tenant's rules, oldest first. Removed ones stay for the warnings of queries.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DropRuleList {
     pub rules: Vec<ListedDropRule>,
 }
 
 /// The effect of a new rule, or of a dry run.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DropReceipt {
     pub name: String,
     pub dry_run: bool,
     /// First time of the facts that are dropped. Null for a dry run.
+    #[schema(required)]
     pub from_ms: Option<i64>,
     /// Null if a forced rule's data could not be counted.
+    #[schema(required)]
     pub amount: Option<DropAmount>,
     /// Stored rules that read the data, and its readers of the last 30 days, in words.
     pub readers: Vec<String>,
@@ -59,7 +63,7 @@ pub struct DropReceipt {
 }
 
 /// The stored data of the last hour that a rule matches, before `keep`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "unit", rename_all = "lowercase")]
 pub enum DropAmount {
     #[default]

@@ -2,11 +2,12 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::text::plural::counted;
 
 /// A rule to add. An unknown field is an error, because a misspelt `dry_run` must add nothing.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NewKeepRule {
     pub name: String,
@@ -22,12 +23,13 @@ pub struct NewKeepRule {
 }
 
 /// The answer to a new rule or its dry run.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct KeepReceipt {
     pub name: String,
     pub tenant: String,
     pub dry_run: bool,
     /// Null if the rule was forced, and the estimate has failed.
+    #[schema(required)]
     pub estimate: Option<KeepEstimate>,
     pub needs_force: bool,
     /// Whether the tenant had the same rule before.
@@ -39,7 +41,7 @@ pub struct KeepReceipt {
 }
 
 /// The part of the last day's traces that a rule keeps. Log lines do not count.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct KeepEstimate {
     pub traces: u64,
     pub spans: u64,
@@ -57,7 +59,7 @@ impl fmt::Display for KeepEstimate {
 }
 
 /// A tenant's rules, by name.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct KeepRuleList {
     pub rules: Vec<ListedKeepRule>,
     /// Stored copies of all rules and single traces, from the ledger.
@@ -68,23 +70,26 @@ pub struct KeepRuleList {
 }
 
 /// A rule and its progress.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ListedKeepRule {
     pub name: String,
     pub traces: String,
+    #[schema(required)]
     pub with_logs: Option<String>,
     pub share: f64,
     pub made_ms: u64,
     /// Finished share of the pass over the traces that were stored before the rule.
     pub progress: f64,
     /// Time up to which all shards have copied. Null while a shard has not begun, or does not answer.
+    #[schema(required)]
     pub copied_until_ms: Option<u64>,
     /// Reason for which the copying does not advance.
+    #[schema(required)]
     pub error: Option<String>,
 }
 
 /// The optional body of a request to keep one trace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeepTrace {
     /// A LogQL query. Its lines with the id of the trace are kept, too. The default is the queries of the rules.
@@ -92,7 +97,7 @@ pub struct KeepTrace {
 }
 
 /// The copy of one trace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KeptTrace {
     pub trace_id: String,
     /// Whether the trace was kept before, and only its copy is left.

@@ -67,6 +67,7 @@ async fn demote(Known(node): Known, body: axum::body::Bytes) -> Answer<DemotionO
 #[utoipa::path(
     post,
     path = "/admin/v1/demotions/restore",
+    operation_id = "restore_label",
     request_body = RestoreRequest,
     responses((status = 200, body = AdminDemotion), (status = 400, description = "the request is refused"))
 )]

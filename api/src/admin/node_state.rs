@@ -55,6 +55,7 @@ pub(super) fn routes() -> Routes {
 #[utoipa::path(
     patch,
     path = "/admin/v1/nodes/{name}",
+    operation_id = "change_node",
     params(("name" = String, Path, description = "name of the node")),
     request_body = NodeRequest,
     responses(

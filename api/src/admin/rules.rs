@@ -30,6 +30,19 @@ pub(super) fn tenant_routes() -> Router<Api> {
     Router::new().route("/trine/v1/backtest", post(own_backtest))
 }
 
+/// Evaluates a rule file over up to 31 days, like the admin API's backtest. It ignores the parameter `tenant`.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/backtest",
+    tag = "rules",
+    params(BacktestParams),
+    request_body(content = String, content_type = "application/yaml", description = "a rule file"),
+    responses(
+        (status = 200, content_type = "application/x-ndjson", body = String),
+        (status = 400, description = "a parameter or the rule file is not valid"),
+        (status = 503, description = "the node evaluates enough backtests already")
+    )
+)]
 async fn own_backtest(
     State(api): State<Api>,
     Query(params): Query<BacktestParams>,
@@ -66,6 +79,7 @@ struct BacktestParams {
     tenant: Option<String>,
     /// Language of the expressions; `promql` if absent.
     #[serde(default)]
+    #[param(inline)]
     language: RulesLanguage,
     /// First evaluation time, in Unix ms.
     start_unix_ms: i64,

@@ -24,7 +24,7 @@ async fn progress(Known(node): Known) -> Json<AdminScrub> {
 }
 
 /// Starts a scrub on every node where none is running. Answers at once with the progress.
-#[utoipa::path(post, path = "/admin/v1/scrub", responses((status = 200, body = AdminScrub)))]
+#[utoipa::path(post, path = "/admin/v1/scrub", operation_id = "start_scrub", responses((status = 200, body = AdminScrub)))]
 async fn start(Known(node): Known) -> Json<AdminScrub> {
     Json(node.admin.scrub(true).await)
 }

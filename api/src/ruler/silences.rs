@@ -1,7 +1,7 @@
 //! `/trine/v1/alerting` and `/trine/v1/silences`: a tenant's alerts and silences in the configured Alertmanagers.
 use axum::Router;
 use http::StatusCode;
-use trine_protocol::alerting::{CreatedSilence, NewSilence};
+use trine_protocol::alerting::{Alerting, CreatedSilence, NewSilence};
 
 use crate::credentials::{Changed, Holder};
 use crate::error::{ApiError, Family};
@@ -22,10 +22,21 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/trine/v1/silences/{id}", call::delete(Family::Admin, "silences", expire))
 }
 
+/// Lists the tenant's alerts and silences in the Alertmanagers.
+#[utoipa::path(get, path = "/trine/v1/alerting", tag = "alerting", responses((status = 200, body = Alerting)))]
 async fn alerting(call: Call) -> Outcome {
     reply::document(&call.api.rules().alerting(&call.tenant).await)
 }
 
+/// Adds a silence.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/silences",
+    tag = "alerting",
+    operation_id = "add_silence",
+    request_body = NewSilence,
+    responses((status = 200, body = CreatedSilence), (status = 400, description = "the silence is not valid"))
+)]
 async fn add(call: Call) -> Outcome {
     let mut new: NewSilence = parse_like(&call.body, "a silence", EXAMPLE)?;
     check(&new).map_err(|reason| ApiError::BadRequest(reason.to_owned()))?;
@@ -55,6 +66,18 @@ fn check(new: &NewSilence) -> Result<(), &'static str> {
     Ok(())
 }
 
+/// Expires a silence.
+#[utoipa::path(
+    delete,
+    path = "/trine/v1/silences/{id}",
+    tag = "alerting",
+    operation_id = "expire_silence",
+    params(("id" = String, Path)),
+    responses(
+        (status = 204, description = "the silence has expired"),
+        (status = 404, description = "the tenant has no such silence")
+    )
+)]
 async fn expire(call: Call) -> Outcome {
     call.api.rules().expire_silence(&call.tenant, call.path("id")).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))

@@ -3,7 +3,7 @@ mod review;
 
 use axum::Router;
 use trine_protocol::admin::AdminLedgerRow;
-use trine_protocol::drop_rules::{DropRuleList, ListedDropRule, NewDropRule};
+use trine_protocol::drop_rules::{DropReceipt, DropRuleList, ListedDropRule, NewDropRule};
 use trine_query::logql::ast::{Expr, LogExpr};
 use trine_query::savings::{Change, DROP_LEAD_MS, DropRule, SHARE_ALL};
 use trine_query::{drop_rules, logql};
@@ -32,6 +32,19 @@ fn bad(text: &str) -> ApiError {
     ApiError::BadRequest(text.to_owned())
 }
 
+/// Adds a drop rule, or tries it.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/drop/rules",
+    tag = "drop",
+    operation_id = "add_drop_rule",
+    request_body = NewDropRule,
+    responses(
+        (status = 200, body = DropReceipt),
+        (status = 400, description = "the rule is not valid"),
+        (status = 409, description = "the rule needs force, or the cluster cannot take it now")
+    )
+)]
 async fn add(call: Call) -> Outcome {
     check_request(&call, EXAMPLE)?;
     let new: NewDropRule = parse_like(&call.body, "a drop rule", EXAMPLE)?;
@@ -101,7 +114,15 @@ fn checked(call: &Call, new: &NewDropRule) -> Result<DropRule, ApiError> {
     Ok(DropRule { id: 0, name, signal, selector, keep_ppm, from_ms, until_ms: i64::MAX, created_by })
 }
 
-/// Answers a repeated request as the first one.
+/// Ends a drop rule. Answers a repeated request as the first one.
+#[utoipa::path(
+    delete,
+    path = "/trine/v1/drop/rules/{name}",
+    tag = "drop",
+    operation_id = "remove_drop_rule",
+    params(("name" = String, Path)),
+    responses((status = 200, body = ListedDropRule), (status = 404, description = "the tenant has no such rule"))
+)]
 async fn remove(call: Call) -> Outcome {
     let name = call.path("name");
     if call.api.savings().is_available() {
@@ -114,6 +135,14 @@ async fn remove(call: Call) -> Outcome {
     recorded(&listed(&call.tenant, &rule, &ledger), format!("removed drop rule {name}"))
 }
 
+/// Lists the tenant's drop rules.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/drop/rules",
+    tag = "drop",
+    operation_id = "list_drop_rules",
+    responses((status = 200, body = DropRuleList))
+)]
 async fn list(call: Call) -> Outcome {
     let Some(savings) = call.api.savings().of(&call.tenant) else { return reply::document(&DropRuleList::default()) };
     let ledger = call.api.ledger_rows().await;

@@ -1,7 +1,7 @@
 //! `/trine/v1/keep`: the rules that keep traces beyond their retention, and the keeping of one trace.
 mod check;
-mod rules;
-mod trace;
+pub(crate) mod rules;
+pub(crate) mod trace;
 
 use axum::Router;
 

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
+use trine_protocol::usage::UsageReport;
 use trine_query::fragment::Language;
 use trine_query::rules::group;
 use trine_query::scatter::{Completeness, QueryContext, Scatter};
@@ -43,6 +44,19 @@ pub(super) fn routes() -> Router<Api> {
     Router::new().route("/trine/v1/usage", call::get(Family::Admin, "usage", route))
 }
 
+/// Reports the tenant's bytes beside their readers.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/usage",
+    tag = "usage",
+    operation_id = "usage",
+    params(
+        ("signal" = Option<String>, Query, description = "`metrics`, `logs` or `traces`; all if absent."),
+        ("unread" = Option<bool>, Query, description = "Whether to list only rows without a reader."),
+        ("limit" = Option<usize>, Query, description = "Max number of rows, up to 10,000; 100 if absent.")
+    ),
+    responses((status = 200, body = UsageReport), (status = 400, description = "a parameter is not valid"))
+)]
 async fn route(call: Call) -> Outcome {
     let ctx = call.context(None);
     let (report, completeness) = report(&call, &ctx).await?;

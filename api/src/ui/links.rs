@@ -24,6 +24,17 @@ pub(crate) fn routes() -> Router<Api> {
     Router::new().route("/trine/v1/links", call::get(Family::Admin, "links", links))
 }
 
+/// Finds the labels of logs and metrics that match the attributes of spans.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/links",
+    tag = "links",
+    params(
+        ("start" = Option<String>, Query, description = "Unix seconds or RFC 3339; an hour before the end if absent."),
+        ("end" = Option<String>, Query, description = "Unix seconds or RFC 3339; now if absent.")
+    ),
+    responses((status = 200, body = Links), (status = 400, description = "a parameter is not valid"))
+)]
 async fn links(call: Call) -> Outcome {
     let end_ms = time_ms(&call, "end", call.api.now_ms())?;
     let start_ms = time_ms(&call, "start", end_ms.saturating_sub(RANGE_MS))?;

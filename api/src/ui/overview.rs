@@ -15,6 +15,8 @@ use crate::credentials::{AccessMode, Holder};
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_OWN};
 use crate::state::Api;
 
+/// Returns the node's state, and the caller's rights and tenants.
+#[utoipa::path(get, path = "/trine/v1/overview", tag = "overview", responses((status = 200, body = Overview)))]
 pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Holder>>) -> Response {
     let holder = holder.as_deref();
     let mode = api.access().mode;

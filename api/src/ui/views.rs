@@ -20,17 +20,47 @@ pub(super) fn routes() -> Router<Api> {
     )
 }
 
+/// Lists the tenant's saved views.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/views",
+    tag = "views",
+    operation_id = "list_views",
+    responses((status = 200, body = ViewList))
+)]
 async fn list(call: Call) -> Outcome {
     let mut views = call.api.views().views(&call.tenant);
     views.sort_by_cached_key(|view| view.name.to_lowercase());
     reply::document(&ViewList { views })
 }
 
+/// Returns a saved view.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/views/{id}",
+    tag = "views",
+    operation_id = "show_view",
+    params(("id" = String, Path)),
+    responses((status = 200, body = View), (status = 404, description = "the tenant has no such view"))
+)]
 async fn show(call: Call) -> Outcome {
     let view = call.api.views().views(&call.tenant).into_iter().find(|view| view.id == call.path("id"));
     reply::document(&view.ok_or_else(|| unknown(&call))?)
 }
 
+/// Saves a view.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/views",
+    tag = "views",
+    operation_id = "save_view",
+    request_body = NewView,
+    responses(
+        (status = 200, body = View),
+        (status = 400, description = "the name or the address is not valid"),
+        (status = 409, description = "the cluster cannot take another view")
+    )
+)]
 async fn save(call: Call) -> Outcome {
     let NewView { name, address } =
         parse_like(&call.body, "a view", r#"{"name": "Errors", "address": "ui/logs?q=error"}"#)?;
@@ -60,6 +90,18 @@ fn check(name: &str, address: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Deletes a saved view.
+#[utoipa::path(
+    delete,
+    path = "/trine/v1/views/{id}",
+    tag = "views",
+    operation_id = "remove_view",
+    params(("id" = String, Path)),
+    responses(
+        (status = 204, description = "the view is deleted"),
+        (status = 404, description = "the tenant has no such view")
+    )
+)]
 async fn remove(call: Call) -> Outcome {
     let was_there = call.api.views().set_view(&call.tenant, call.path("id"), None).await?;
     if was_there { Ok(reply::empty(StatusCode::NO_CONTENT)) } else { Err(unknown(&call)) }

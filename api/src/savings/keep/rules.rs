@@ -20,6 +20,14 @@ const SHARE_UNFORCED_MAX: f64 = 0.2;
 const OPTIONAL_ESTIMATE_MS: i64 = 10_000;
 const DAY_NS: i64 = 86_400_000_000_000;
 
+/// Lists the tenant's keep rules.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/keep/rules",
+    tag = "keep",
+    operation_id = "list_keep_rules",
+    responses((status = 200, body = KeepRuleList))
+)]
 pub(super) async fn list(call: Call) -> Outcome {
     let [spans, lines] = stored(&call).await;
     let mut list = KeepRuleList { rules: Vec::new(), spans, lines, retention_ms: check::retention_ms(&call) };
@@ -53,6 +61,19 @@ async fn stored(call: &Call) -> [u64; 2] {
     })
 }
 
+/// Adds a keep rule, or tries it.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/keep/rules",
+    tag = "keep",
+    operation_id = "add_keep_rule",
+    request_body = NewKeepRule,
+    responses(
+        (status = 200, body = KeepReceipt),
+        (status = 400, description = "the rule is not valid"),
+        (status = 409, description = "the rule needs force, or the cluster cannot take it now")
+    )
+)]
 pub(super) async fn add(call: Call) -> Outcome {
     check_request(&call, EXAMPLE)?;
     let new: NewKeepRule = parse_like(&call.body, "a keep rule", EXAMPLE)?;
@@ -94,7 +115,18 @@ pub(super) async fn add(call: Call) -> Outcome {
     recorded(&receipt, change)
 }
 
-/// Copies that the rule has made stay until they expire.
+/// Removes a keep rule. Copies that the rule has made stay until they expire.
+#[utoipa::path(
+    delete,
+    path = "/trine/v1/keep/rules/{name}",
+    tag = "keep",
+    operation_id = "remove_keep_rule",
+    params(("name" = String, Path)),
+    responses(
+        (status = 204, description = "the rule is removed"),
+        (status = 404, description = "the tenant has no such rule")
+    )
+)]
 pub(super) async fn remove(call: Call) -> Outcome {
     let change = Change::RemoveKeep { name: call.path("name").to_owned() };
     if call.api.savings().change(&call.tenant, change).await? {

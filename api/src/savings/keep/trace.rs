@@ -12,7 +12,16 @@ use crate::tempo::trace_id_of;
 
 const EXAMPLE: &str = r#"{"with_logs": "{namespace=`shop`}"}"#;
 
-/// Answers once the copy is stored. A retry succeeds even if only the copy is left.
+/// Keeps one trace. Answers once the copy is stored. A retry succeeds even if only the copy is left.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/keep/traces/{id}",
+    tag = "keep",
+    operation_id = "keep_trace",
+    params(("id" = String, Path)),
+    request_body = Option<KeepTrace>,
+    responses((status = 200, body = KeptTrace), (status = 404, description = "the tenant has no such trace"))
+)]
 pub(super) async fn keep(call: Call) -> Outcome {
     check_request(&call, EXAMPLE)?;
     let id = trace_id_of(call.path("id"))?;
