@@ -1,4 +1,5 @@
 //! Configuration, identity and handles of a running node. Every service holds them, and each one owns its own state.
+pub(crate) mod ask;
 pub(crate) mod background;
 mod commands;
 pub(crate) mod file_settings;
