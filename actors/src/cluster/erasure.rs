@@ -68,8 +68,7 @@ impl Cluster {
 fn last_copy_ms(meta: &MetaState, disks_ms: u64) -> Option<u64> {
     let mut waits_ms = Vec::new();
     if meta.backups.directory.is_some() {
-        let plan = meta.backups.plan.as_ref().filter(|plan| plan.every_ms > 0 && plan.keep_ms > 0)?;
-        waits_ms.extend([plan.keep_ms, plan.every_ms, plan.every_ms, BACKUP_UPKEEP_MS]);
+        waits_ms.extend([meta.backups_turnover_ms()?, BACKUP_UPKEEP_MS]);
     }
     if meta.tier.folder.is_some() {
         waits_ms.extend([2 * meta.setting(Setting::TierSweepInterval), meta.setting(Setting::TierDeleteDelay)]);
@@ -86,7 +85,7 @@ fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
     };
     let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
     outside.push("slow queries that have quoted the data, in the nodes' own logs".to_owned());
-    outside.extend(meta.backups.directory.iter().map(|directory| format!("backups outside of {directory}")));
+    outside.extend(meta.lasting_backups());
     outside
         .extend(meta.tier.folder.iter().map(|folder| format!("objects in {folder} that another cluster has pinned")));
     outside.extend(meta.tier.pinned.iter().map(|folder| format!("objects that this cluster borrows from {folder}")));

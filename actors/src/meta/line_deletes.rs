@@ -169,6 +169,12 @@ impl LineDeletes {
         self.changes
     }
 
+    /// Whether the table may have dropped a processed request for lack of room. It stays over half full from then on.
+    pub(crate) fn may_have_forgotten(&self) -> bool {
+        let past = self.requests.iter().filter(|request| !request.is_open());
+        past.map(LineDelete::bytes).sum::<usize>() > TENANT_PAST_BYTES_MAX / 2
+    }
+
     /// Adds a request to the tables of a restore. The old cluster has checked it.
     pub(crate) fn adopt(&mut self, request: LineDelete) {
         self.requests.insert(self.requests.partition_point(|known| known.made_ms <= request.made_ms), request);
