@@ -3,3 +3,15 @@ pub(crate) mod copies;
 pub(crate) mod line_deletes;
 pub(crate) mod series;
 pub(crate) mod wiper;
+
+use std::sync::Arc;
+
+use crate::context::{NodeContext, NodeLog};
+use crate::jobs::Jobs;
+
+/// Starts the jobs of all deletions.
+pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, log: &Arc<NodeLog>) {
+    series::start(jobs, context.clone());
+    line_deletes::start(jobs, context.clone());
+    wiper::start(jobs, context.clone(), log.clone());
+}

@@ -7,94 +7,150 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
-use tokio::time::Instant;
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep};
+use tracing::info;
 use trine_store::limits::{DeleteStep, LinesStep};
 use trine_store::model::Signal;
 
 use crate::context::NodeContext;
-use crate::deletion::series::{LeaderTurns, NotApplied, PATIENCE, in_shards};
-use crate::error::chain;
-use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState};
+use crate::deletion::series::{NotApplied, PATIENCE, in_shards};
+use crate::host::level::Level;
+use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Worker};
+use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
 use crate::rpc::proto;
 
-/// Interval between two looks at the open requests.
+/// Pause before each look at a request. The first one leaves a new request to the node that has taken it.
 const TICK: Duration = Duration::from_secs(2);
 /// Further requests wait while so many remove lines. Each of them asks its shards at each look.
 const REMOVING_MAX: usize = 64;
+/// Requests that the leader hides or cancels at a time.
+const ANNOUNCING_MAX: usize = 64;
+/// A restore hides the lines itself, once its shards are there.
+const JOB: JobSpec = JobSpec {
+    name: "row_deletions",
+    owner: Owner::MetadataLeader,
+    level: Level::SECOND,
+    in_restore: InRestore::WaitsForData,
+};
 
-/// Works while this node leads the metadata. Runs until it is aborted.
-pub(crate) async fn finish(context: Arc<NodeContext>) {
-    let mut turns = LeaderTurns::every(TICK);
-    loop {
-        turns.next(&context).await;
-        let meta = context.meta();
-        // A restore hides the lines itself, once its shards are there.
-        if meta.open_restore().is_some() {
-            continue;
+/// The work of one task. A request that asks shards has its own, so that it holds up no other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    /// Tells the shards of a request or of its cancellation.
+    Announce(u64),
+    Remove(u64),
+    /// Ends the cancel windows and the wipes of all requests.
+    EndWaits,
+}
+
+pub(super) fn start(jobs: &Jobs, context: Arc<NodeContext>) {
+    jobs.each_with(JOB, |now| wanted(&now.meta), move |work| Task { context: context.clone(), work });
+}
+
+fn wanted(meta: &MetaState) -> Vec<Work> {
+    let (mut all, mut later) = (Vec::new(), BTreeSet::new());
+    for request in meta.line_deletes.requests() {
+        match request.state {
+            LineDeleteState::Hiding | LineDeleteState::Cancelled => all.push(Work::Announce(request.id)),
+            LineDeleteState::Removing { .. } => later.extend([Work::Remove(request.id)]),
+            LineDeleteState::Hidden | LineDeleteState::Wiping { .. } => later.extend([Work::EndWaits]),
+            LineDeleteState::Processed => {}
         }
-        let table = &meta.line_deletes;
-        let open: Vec<u64> =
-            table.requests().iter().filter(|r| r.state != LineDeleteState::Processed).map(|r| r.id).collect();
-        // Together, so that a request that waits for a shard does not hold up the others.
-        let context = &context;
-        let advanced = stream::iter(open).for_each_concurrent(2 * REMOVING_MAX, |id| async move {
-            if let Err(error) = advance(context, id).await {
-                warn!(id, error = chain(&error), "a request to delete log lines does not get further, retrying");
-            }
-        });
-        advanced.await;
+    }
+    all.truncate(ANNOUNCING_MAX);
+    all.extend(later);
+    all
+}
+
+struct Task {
+    context: Arc<NodeContext>,
+    work: Work,
+}
+
+impl Worker for Task {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        sleep(TICK).await;
+        match self.work {
+            Work::Announce(id) => advance(&self.context, id).await?,
+            Work::Remove(id) => remove(&self.context, id).await?,
+            Work::EndWaits => end_waits(&self.context).await?,
+        }
+        Ok(Next::Now)
     }
 }
 
-/// Does the next step of a request, if there is one.
+/// Has all shards hide the data of a new request, or show that of a cancelled one. Does nothing in other states.
 pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
     let meta = context.meta();
     let Some(request) = meta.line_deletes.get(id) else { return Ok(()) };
-    let all = || meta.shards.keys().copied().collect::<BTreeSet<u32>>();
-    let to = |to| LineDeleteChange::Advance { id, to };
-    let change = match &request.state {
-        LineDeleteState::Hiding => {
-            apply(context, request, DeleteStep::Hide, all()).await?;
-            to(LineDeleteState::Hidden)
-        }
-        LineDeleteState::Hidden => {
-            // One node's clock may be wrong, and lines that it removed early would be gone.
-            let is_due = context.clocks.time_of_wait_ms(meta.nodes_in_use(), request.made_ms) > Some(request.due_ms);
-            let is_removing = |other: &&LineDelete| matches!(other.state, LineDeleteState::Removing { .. });
-            if !is_due || meta.line_deletes.requests().iter().filter(is_removing).count() >= REMOVING_MAX {
-                return Ok(());
-            }
-            to(LineDeleteState::Removing { left: all() })
-        }
-        LineDeleteState::Removing { left } => match apply(context, request, DeleteStep::Remove, left.clone()).await? {
-            still if still.is_empty() && request.signal() == Signal::Traces => {
-                to(LineDeleteState::Wiping { wiped: BTreeMap::new() })
-            }
-            still if still.is_empty() => {
-                info!(id, tenant = request.tenant, "the lines of a delete request are removed from all blocks");
-                to(LineDeleteState::Processed)
-            }
-            still if !is_progress(left, &still) => return Ok(()),
-            still => to(LineDeleteState::Removing { left: still }),
-        },
-        LineDeleteState::Wiping { .. } => {
-            let is_repeating = meta.line_deletes.open_repeats(request).next().is_some();
-            if is_repeating || meta.nodes.keys().any(|node| meta.awaits_wipe(request, *node)) {
-                return Ok(());
-            }
-            info!(id, tenant = request.tenant, "the traces of a delete request are erased from all nodes");
-            to(LineDeleteState::Processed)
-        }
-        LineDeleteState::Processed => return Ok(()),
-        LineDeleteState::Cancelled => {
-            apply(context, request, DeleteStep::Cancel, all()).await?;
-            LineDeleteChange::Forget { id }
-        }
+    let (step, change) = match request.state {
+        LineDeleteState::Hiding => (DeleteStep::Hide, LineDeleteChange::Advance { id, to: LineDeleteState::Hidden }),
+        LineDeleteState::Cancelled => (DeleteStep::Cancel, LineDeleteChange::Forget { id }),
+        _ => return Ok(()),
     };
+    apply(context, request, step, all_shards(&meta)).await?;
     context.meta_command(&Command::ChangeLineDeletes(change)).await?;
     Ok(())
+}
+
+async fn end_waits(context: &NodeContext) -> Result<(), NotApplied> {
+    let meta = context.meta();
+    let requests = meta.line_deletes.requests();
+    let mut removing = requests.iter().filter(|one| matches!(one.state, LineDeleteState::Removing { .. })).count();
+    for request in requests {
+        let id = request.id;
+        match request.state {
+            LineDeleteState::Hidden if removing < REMOVING_MAX && is_due(context, &meta, request) => {
+                removing += 1;
+                record(context, id, LineDeleteState::Removing { left: all_shards(&meta) }).await?;
+            }
+            LineDeleteState::Wiping { .. } if is_wiped(&meta, request) => {
+                info!(id, tenant = request.tenant, "the traces of a delete request are erased from all nodes");
+                record(context, id, LineDeleteState::Processed).await?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Goes by the clocks of most nodes, because lines that one wrong clock removed early would be gone.
+fn is_due(context: &NodeContext, meta: &MetaState, request: &LineDelete) -> bool {
+    context.clocks.time_of_wait_ms(meta.nodes_in_use(), request.made_ms) > Some(request.due_ms)
+}
+
+fn is_wiped(meta: &MetaState, request: &LineDelete) -> bool {
+    meta.line_deletes.open_repeats(request).next().is_none()
+        && !meta.nodes.keys().any(|node| meta.awaits_wipe(request, *node))
+}
+
+/// Has the shards begin a removal, and records their progress.
+async fn remove(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
+    let meta = context.meta();
+    let Some(request) = meta.line_deletes.get(id) else { return Ok(()) };
+    let LineDeleteState::Removing { left } = &request.state else { return Ok(()) };
+    let still = apply(context, request, DeleteStep::Remove, left.clone()).await?;
+    if !still.is_empty() && !is_progress(left, &still) {
+        return Ok(());
+    }
+    let to = if !still.is_empty() {
+        LineDeleteState::Removing { left: still }
+    } else if request.signal() == Signal::Traces {
+        LineDeleteState::Wiping { wiped: BTreeMap::new() }
+    } else {
+        info!(id, tenant = request.tenant, "the lines of a delete request are removed from all blocks");
+        LineDeleteState::Processed
+    };
+    record(context, id, to).await
+}
+
+async fn record(context: &NodeContext, id: u64, to: LineDeleteState) -> Result<(), NotApplied> {
+    context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Advance { id, to })).await?;
+    Ok(())
+}
+
+fn all_shards(meta: &MetaState) -> BTreeSet<u32> {
+    meta.shards.keys().copied().collect()
 }
 
 /// Whether the shards that are left may become those that still remove. The metadata adds no shard to them, so the parent of a

@@ -1,5 +1,6 @@
-//! Deleting series: a request is recorded in the metadata, then applied by every shard. Who took it waits for that;
-//! should it end before, the metadata's leader brings it to its end.
+//! Deletes series: the metadata records a request, and every shard applies it.
+//!
+//! The node that takes a request does both steps. The metadata's leader finishes the requests that such a node has left.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use crate::context::NodeContext;
 use crate::context::ask::{LeaderQuestion, Tally};
 use crate::error::chain;
 use crate::host::level::Level;
+use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner};
 use crate::meta::{self, Command};
 use crate::rpc::proto;
 use crate::shard::ShardHandle;
@@ -24,8 +26,15 @@ use crate::shard::ShardHandle;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// Pause between two tries to record a request.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Interval at which the metadata leader looks for requests that are not done.
-const FINISH_TICK: Duration = Duration::from_secs(5);
+/// Time for which the leader leaves a request to the node that has taken it.
+const HEAD_START: Duration = Duration::from_secs(5);
+/// A restore applies the open requests itself, once its shards are there.
+const JOB: JobSpec = JobSpec {
+    name: "series_deletions",
+    owner: Owner::MetadataLeader,
+    level: Level::FIRST,
+    in_restore: InRestore::WaitsForData,
+};
 /// Longest encoding of a request: it has to fit an entry of a log.
 const BYTES_MAX: usize = 64 << 10;
 
@@ -74,34 +83,27 @@ pub(crate) async fn delete_series(context: &Arc<NodeContext>, mut delete: Delete
     finish_one(context, delete.id, &bytes, deadline).await.map_err(DeleteError::NotYet)
 }
 
-/// Ticks at which this node leads the metadata.
-pub(crate) struct LeaderTurns(tokio::time::Interval);
-
-impl LeaderTurns {
-    pub(crate) fn every(period: Duration) -> Self {
-        let mut ticks = tokio::time::interval(period);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        Self(ticks)
-    }
-
-    pub(crate) async fn next(&mut self, context: &NodeContext) {
-        self.0.tick().await;
-        while !context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
-            self.0.tick().await;
-        }
-    }
+pub(super) fn start(jobs: &Jobs, context: Arc<NodeContext>) {
+    jobs.each(
+        JOB,
+        |now| if now.meta.deletes.is_empty() { Vec::new() } else { vec![()] },
+        move |()| finish_left(context.clone()),
+    );
 }
 
-/// Brings recorded requests to their end while this node leads the metadata. Runs until it is aborted.
-pub(crate) async fn finish(context: Arc<NodeContext>) {
-    let mut turns = LeaderTurns::every(FINISH_TICK);
-    loop {
-        turns.next(&context).await;
-        // A restore does this itself, once its shards are there.
-        if context.meta().open_restore().is_none() {
-            finish_all(&context).await;
+/// Finishes one request after the other, because each one seals all shards.
+async fn finish_left(context: Arc<NodeContext>) -> Result<Next, Failure> {
+    let ids: Vec<u64> = context.meta().deletes.keys().copied().collect();
+    tokio::time::sleep(HEAD_START).await;
+    let mut outcome = Ok(Next::Now);
+    for id in ids {
+        let Some(delete) = context.meta().deletes.get(&id).cloned() else { continue };
+        // The other shards must get all requests, even while one shard is down.
+        if let Err(error) = finish_one(&context, id, &delete, Instant::now() + PATIENCE).await {
+            outcome = Err(Failure::from(error));
         }
     }
+    outcome
 }
 
 /// Tries each recorded request once.

@@ -20,15 +20,19 @@ use crate::error::{PeerError, chain};
 use crate::host::clock::unix_ms;
 use crate::host::disk::SNAPSHOTS_DIR;
 use crate::host::healing::{Kind, QUARANTINE_DIR, Record};
+use crate::host::level::Level;
+use crate::jobs::{Backoff, Failure, InRestore, Job, JobSpec, Jobs, Next, Owner};
 use crate::meta::{self, Command, LineDeleteChange, LineDeleteState};
 use crate::reconciler::salvage;
-use crate::rpc::{FLUSH_TIMEOUT, answer, proto};
+use crate::rpc::proto;
 use crate::shard::{ShardHandle, WorkError, directory, is_file_of};
 
-/// The pause between two tries grows with the wait, within these limits.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
-const WARN_EVERY: Duration = Duration::from_secs(60);
+/// Pause between two looks at a step that is under way.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Each wipe waits for seals and compactions. Only a longer wait counts as a failure of the job.
+const USUAL_WAIT: Duration = Duration::from_secs(60);
+const JOB: JobSpec =
+    JobSpec { name: "wiper", owner: Owner::EveryNode, level: Level::THIRD, in_restore: InRestore::WaitsForData };
 
 /// The reason for a wait.
 #[derive(Debug, thiserror::Error)]
@@ -55,40 +59,48 @@ enum Hindrance {
     Meta(#[from] meta::Error),
 }
 
-/// A wait that logs its reason once it takes long.
+/// The waits of one wipe.
 struct Wait {
     began: Instant,
-    warned: Instant,
+    backoff: Backoff,
 }
 
 impl Wait {
-    fn new() -> Self {
-        Self { began: Instant::now(), warned: Instant::now() }
-    }
-
     async fn pause(&mut self, hindrance: Hindrance) {
-        if self.warned.elapsed() >= WARN_EVERY {
-            self.warned = Instant::now();
-            warn!(reason = chain(&hindrance), "deleted traces are not erased yet");
-        }
-        tokio::time::sleep((self.began.elapsed() / 20).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        let pause = if self.began.elapsed() < USUAL_WAIT {
+            PAUSE
+        } else {
+            self.backoff.fail(Failure::new(format!("deleted traces are not erased yet: {}", chain(&hindrance))))
+        };
+        tokio::time::sleep(pause).await;
     }
 }
 
-/// Runs until it is aborted. Requests that are due together share one wipe.
-pub(crate) async fn run(context: Arc<NodeContext>, log: Arc<NodeLog>) {
-    let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
+pub(super) fn start(jobs: &Jobs, context: Arc<NodeContext>, log: Arc<NodeLog>) {
+    let (job, node) = (jobs.job(JOB), context.clone());
+    jobs.each(
+        JOB,
+        move |now| if now.meta.wipes_of(node.node_id()).is_empty() { Vec::new() } else { vec![()] },
+        move |()| wipe_all(context.clone(), log.clone(), job.clone()),
+    );
+}
+
+/// Works until no request waits for this node. Requests that are due together share one wipe.
+///
+/// Each step is retried by itself, because a new beginning would seal all shards again.
+async fn wipe_all(context: Arc<NodeContext>, log: Arc<NodeLog>, job: Job) -> Result<Next, Failure> {
     let me = context.node_id();
-    // The newest replica and the Unix ms of each request's wipe.
+    // The newest replica and the Unix ms of each request's wipe. The wall clock also dates the files to compare it with.
     let mut wiped = BTreeMap::<u64, (u64, u64)>::new();
-    let mut wait = Wait::new();
-    while metadata.wait_for(|meta| !meta.wipes_of(me).is_empty() && meta.open_restore().is_none()).await.is_ok() {
+    let mut wait = Wait { began: Instant::now(), backoff: job.backoff("") };
+    while !context.meta().wipes_of(me).is_empty() {
         let (mut due, newest) = (context.meta().wipes_of(me), context.meta().newest_replica(me));
         wiped.retain(|id, (replica, _)| due.contains(id) && *replica >= newest);
         due.retain(|id| !wiped.contains_key(id));
         if !due.is_empty() {
-            wait = Wait::new();
+            wait.began = Instant::now();
             wipe(&context, &log.wal, &due, &mut wait).await;
+            wait.backoff.succeed();
             wiped.extend(due.into_iter().map(|id| (id, (newest, unix_ms()))));
         }
         let mut hindrance = None;
@@ -98,9 +110,10 @@ pub(crate) async fn run(context: Arc<NodeContext>, log: Arc<NodeLog>) {
         match hindrance {
             Some(hindrance) => wait.pause(hindrance).await,
             // This node applies its report a moment after the leader.
-            None => tokio::time::sleep(PAUSE_MIN).await,
+            None => tokio::time::sleep(PAUSE).await,
         }
     }
+    Ok(Next::OnChange)
 }
 
 /// Erases the traces from the log, from the replicas' directories and from the cache of the tier.
@@ -163,9 +176,7 @@ async fn seal_all(context: &NodeContext, wait: &mut Wait) {
 async fn ask_for_seal(context: &NodeContext, held: (u32, u64)) -> Result<u64, Hindrance> {
     let Some(handle) = handle_of(context, held)? else { return Ok(0) };
     let leader = handle.group.leader_node().ok_or(Hindrance::Unsealed(handle.shard))?.0;
-    let mut client = context.peers.client(leader)?;
-    let request = proto::FlushRequest { to: context.peers.to(leader), shards: vec![handle.shard] };
-    let reply = answer(FLUSH_TIMEOUT, client.flush(request)).await?;
+    let reply = context.ask(leader, &proto::FlushRequest { to: None, shards: vec![handle.shard] }).await?;
     reply.indexes.first().copied().ok_or(Hindrance::Unsealed(handle.shard))
 }
 
