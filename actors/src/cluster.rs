@@ -25,7 +25,6 @@ mod queries;
 pub(crate) mod questions;
 mod recovery;
 mod releases;
-mod roll_call;
 mod rules;
 mod ruling;
 mod scale_in;
@@ -43,7 +42,6 @@ mod watches;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -58,6 +56,7 @@ use trine_store::shard::PartOutcome;
 
 use crate::config::ClusterConfig;
 use crate::context::NodeContext;
+use crate::context::ask::{by_name, parts_by_name};
 use crate::context::registers::ClusterRegisters;
 use crate::error::wire_text::Refusal;
 use crate::error::{Error, PeerError, WriteError};
@@ -66,7 +65,7 @@ use crate::ingest::limits::{OverRate, TenantLimits, Usage};
 use crate::ingest::spread::{NotSettled, SpreadView};
 use crate::integrity::ledger::Verify;
 use crate::meta::{self, MetaState};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 
 pub use crate::backup_jobs::BackupWish;
 pub use crate::balancer::status::resident_bytes;
@@ -87,8 +86,6 @@ pub use upgrade::{Blocks, UpgradeError, UpgradeNode, UpgradeView};
 
 /// Exit status of a node that the cluster has replaced or removed.
 const EXIT_GONE: i32 = 78;
-/// Time limit for an admin call to another node.
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running node; cheap to clone.
 #[derive(Clone)]
@@ -343,7 +340,7 @@ impl Cluster {
                 let status = if record.id == me {
                     Ok(self.services.status(&self.context))
                 } else {
-                    self.ask_status(record.id).await
+                    self.context.ask(record.id, &proto::StatusRequest::default()).await
                 };
                 NodeView { record: record.clone(), alive, status }
             }
@@ -354,18 +351,13 @@ impl Cluster {
     /// Damage on every node of the cluster, by the node's name; `Err` for a node that does not answer.
     pub async fn healing_of_all(&self) -> Vec<(String, Result<Vec<proto::HealingRecord>, PeerError>)> {
         let (meta, me) = (self.context.meta(), self.context.node_id());
-        let own = || self.context.healing.records().into_iter().map(Into::into).collect();
+        let records: Vec<proto::HealingRecord> = self.context.healing.records().into_iter().map(Into::into).collect();
         if !meta.nodes.contains_key(&me) {
-            return vec![(self.context.config.node_name.clone(), Ok(own()))];
+            return vec![(self.context.config.node_name.clone(), Ok(records))];
         }
-        let ask = |node| async move { if node == me { Ok(own()) } else { self.ask_healing(node).await } };
-        roll_call::by_name(self.ask_nodes(ask).await)
-    }
-
-    async fn ask_healing(&self, node: u64) -> Result<Vec<proto::HealingRecord>, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        let ask = client.healing(proto::HealingRequest { to: self.context.peers.to(node) });
-        Ok(answer(ADMIN_TIMEOUT, ask).await?.records)
+        let own = async { proto::HealingReply { records } };
+        let replies = self.context.ask_all(&proto::HealingRequest::default(), own).await;
+        parts_by_name(replies, |reply| reply.records)
     }
 
     /// Has a node's replicas made elsewhere, then forgets it and refuses it for good. A living node goes only with
@@ -431,18 +423,11 @@ impl Cluster {
         self.context.handles().values().map(|handle| handle.observed().pending.load().len()).sum()
     }
 
-    async fn ask_status(&self, node: u64) -> Result<proto::StatusReply, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        let ask = client.status(proto::StatusRequest { to: self.context.peers.to(node) });
-        answer(ADMIN_TIMEOUT, ask).await
-    }
-
     /// Asks every node how far its scrub is, after starting one where none runs if `start`.
     pub async fn scrub(&self, start: bool) -> Vec<ScrubView> {
-        let ask = |node| async move {
-            if node == self.node_id() { Ok(self.scrub_here(start)) } else { self.scrub_there(node, start).await }
-        };
-        self.ask_nodes(ask).await.into_iter().map(|(record, progress)| ScrubView { record, progress }).collect()
+        let request = proto::ScrubRequest { to: None, start };
+        let replies = self.context.ask_all(&request, async { self.scrub_here(start) }).await;
+        replies.into_iter().map(|(record, progress)| ScrubView { record, progress }).collect()
     }
 
     /// The same for this node alone.
@@ -453,22 +438,12 @@ impl Cluster {
         self.services.scrubber.progress()
     }
 
-    async fn scrub_there(&self, node: u64, start: bool) -> Result<proto::ScrubReply, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        let ask = client.scrub(proto::ScrubRequest { to: self.context.peers.to(node), start });
-        answer(ADMIN_TIMEOUT, ask).await
-    }
-
     /// Every node's books, by its name, after starting a verification where none runs if `verify`; without those of the
     /// replicas unless `books`. `Err` for a node that does not answer.
     pub async fn ledger(&self, verify: Verify, books: bool) -> Vec<(String, Result<proto::LedgerReply, PeerError>)> {
-        let ask = |node| async move {
-            match node == self.node_id() {
-                true => Ok(self.ledger_here(verify, books).await),
-                false => self.ledger_there(node, verify, books).await,
-            }
-        };
-        roll_call::by_name(self.ask_nodes(ask).await)
+        let request =
+            proto::LedgerRequest { to: None, verify: verify != Verify::No, books, cold: verify == Verify::WithCold };
+        by_name(self.context.ask_all(&request, self.ledger_here(verify, books)).await)
     }
 
     async fn ledger_here(&self, verify: Verify, books: bool) -> proto::LedgerReply {
@@ -487,13 +462,6 @@ impl Cluster {
     pub fn unbalanced_rows(&self) -> usize {
         let manifests = self.context.handles();
         manifests.values().map(|h| h.observed().manifest.load().ledger.imbalances().len()).sum()
-    }
-
-    async fn ledger_there(&self, node: u64, verify: Verify, books: bool) -> Result<proto::LedgerReply, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        let (verify, cold) = (verify != Verify::No, verify == Verify::WithCold);
-        let ask = client.ledger(proto::LedgerRequest { to: self.context.peers.to(node), verify, books, cold });
-        answer(ADMIN_TIMEOUT, ask).await
     }
 
     /// The account of the queries on this node.

@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
+use tonic::Status;
 
 use super::archiver::Archiver;
 use super::copy::{Marked, copy_shards, name_objects};
@@ -15,9 +18,10 @@ use super::progress::Shown;
 use super::{admit, blocking};
 use crate::backup::{BackupError, Mark};
 use crate::context::NodeContext;
+use crate::context::ask::Question;
 use crate::host::level::Level;
 use crate::meta::{decode, encode};
-use crate::rpc::{answer, proto};
+use crate::rpc::{Call, proto};
 use crate::shard::{ShardHandle, directory};
 
 /// Time limit for the blocks of a mark's seal.
@@ -56,6 +60,22 @@ impl Done {
     }
 }
 
+#[async_trait]
+impl Question for Step {
+    /// An encoded [`Done`].
+    type Reply = Bytes;
+
+    fn timeout(&self) -> Duration {
+        // A copy takes as long as its data needs. Keep-alive pings end the call if the node dies.
+        YEAR
+    }
+
+    async fn send(&self, mut call: Call) -> Result<Bytes, Status> {
+        let request = proto::StepRequest { to: call.to, step: encode(self).into() };
+        Ok(call.client.backup(request).await?.into_inner().done)
+    }
+}
+
 /// Asks a node, this one included, for a step.
 pub(super) async fn ask(
     context: &NodeContext,
@@ -63,13 +83,10 @@ pub(super) async fn ask(
     step: Step,
     patience: Option<Duration>,
 ) -> Result<Done, BackupError> {
-    let asked = async {
-        let request = proto::StepRequest { to: context.peers.to(node), step: encode(&step).into() };
-        answer(patience.unwrap_or(YEAR), context.peers.client(node)?.backup(request)).await
-    };
+    let asked = context.ask_within(node, &step, patience.unwrap_or(step.timeout()));
     let reply =
         asked.await.map_err(|error| BackupError::interrupted(format!("node {} {error}", context.node_name(node))))?;
-    match decode("step", &reply.done).map_err(|error| BackupError::Remote { reason: error.to_string() })? {
+    match decode("step", &reply).map_err(|error| BackupError::Remote { reason: error.to_string() })? {
         Done::Failed { reason, may_retry: true } => Err(BackupError::Interrupted { reason }),
         Done::Failed { reason, may_retry: false } => Err(BackupError::Remote { reason }),
         done => Ok(done),

@@ -1,6 +1,5 @@
 //! The status of this node, as other nodes and the admin API see it, and that of all others.
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use futures::future::join_all;
 use trine_raft::Group;
@@ -10,11 +9,8 @@ use crate::balancer::majority::Statuses;
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::meta::{META_SHARD, MetaState};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use crate::shard::ShardHandle;
-
-/// Time limit for a node's answer.
-const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Problems of one task in a status.
 const PROBLEMS_MAX: usize = 8;
@@ -92,11 +88,7 @@ pub(crate) async fn statuses(context: &NodeContext) -> Statuses {
         if *node == me {
             return (*node, Ok(status(context)));
         }
-        let asked = async {
-            let mut client = context.peers.client(*node)?;
-            answer(PATIENCE, client.status(proto::StatusRequest { to: context.peers.to(*node) })).await
-        };
-        (*node, asked.await)
+        (*node, context.ask(*node, &proto::StatusRequest::default()).await)
     });
     let mut statuses: Statuses = join_all(asks).await.into_iter().collect();
     let live = context.live();

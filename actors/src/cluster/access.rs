@@ -2,13 +2,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Cluster;
 use super::upgrade::{UpgradeError, unfinished};
-use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::TellAccess;
+use crate::context::ask::parts_by_name;
 use crate::error::PeerError;
 use crate::host::level::Level;
 use crate::meta::{self, Command, MetaState, Rotation, Setting, TokenRecord, Tokens};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 
 /// Reason for not changing a token.
 #[derive(Debug, thiserror::Error)]
@@ -84,18 +85,10 @@ impl Cluster {
 
     /// What each node knows of the use of tokens, by its name.
     pub async fn access_of_all(&self) -> Vec<(String, Result<Vec<u8>, PeerError>)> {
-        let ask = |node| async move {
-            match node == self.node_id() {
-                true => Ok(self.context.access.get().map(|tell| tell()).unwrap_or_default()),
-                false => self.ask_access(node).await,
-            }
+        let own = async {
+            proto::AccessReply { document: self.context.access.get().map(|tell| tell()).unwrap_or_default().into() }
         };
-        super::roll_call::by_name(self.ask_nodes(ask).await)
-    }
-
-    async fn ask_access(&self, node: u64) -> Result<Vec<u8>, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        let ask = client.access(proto::AccessRequest { to: self.context.peers.to(node) });
-        Ok(answer(ADMIN_TIMEOUT, ask).await?.document.into())
+        let replies = self.context.ask_all(&proto::AccessRequest::default(), own).await;
+        parts_by_name(replies, |reply| Vec::from(reply.document))
     }
 }

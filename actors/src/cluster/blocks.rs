@@ -18,11 +18,11 @@ pub(super) use lost::GiveUp;
 pub use lost::GiveUpError;
 pub use table::{BlockTable, BlockWindow, ShardBlocks};
 
-use super::{ADMIN_TIMEOUT, Cluster};
+use super::Cluster;
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::error::wire_text::Refusal;
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use crate::shard::{Awaited, ShardHandle};
 
 /// Between two looks at whether blocks have been rewritten.
@@ -202,10 +202,8 @@ impl Cluster {
             let handle = context.handles().get(&shard).cloned();
             return Ok(tell(&handle.ok_or(Refusal::ShardNotHere { shard })?, tenant));
         }
-        let mut client = context.peers.client(node)?;
-        let request =
-            proto::ListBlocksRequest { to: context.peers.to(node), shard, tenant: tenant.to_owned(), awaited: None };
-        answer(ADMIN_TIMEOUT, client.list_blocks(request)).await
+        let request = proto::ListBlocksRequest { to: None, shard, tenant: tenant.to_owned(), awaited: None };
+        context.ask(node, &request).await
     }
 }
 

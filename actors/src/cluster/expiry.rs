@@ -3,27 +3,20 @@ use std::io;
 
 use tracing::info;
 
+use super::Cluster;
 use super::services::Services;
-use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::NodeContext;
+use crate::context::ask::by_name;
 use crate::error::PeerError;
 use crate::host::clock::unix_ms;
 use crate::retention::size_limits::KEYS;
 use crate::retention::{delay_ms, is_for_tier};
-use crate::rpc::answer;
 use crate::rpc::proto::{ExpiryReply, ExpiryRequest, SizeLimit};
 
 impl Cluster {
     /// Has each node carry out a request. Returns their states afterwards, by name.
     pub async fn expiry_of_all(&self, request: &ExpiryRequest) -> Vec<(String, Result<ExpiryReply, PeerError>)> {
-        let ask = |node| async move {
-            if node == self.node_id() {
-                return Ok(carry_out(&self.context, &self.services, request).await);
-            }
-            let request = ExpiryRequest { to: self.context.peers.to(node), ..request.clone() };
-            answer(ADMIN_TIMEOUT, self.context.peers.client(node)?.expiry(request)).await
-        };
-        super::roll_call::by_name(self.ask_nodes(ask).await)
+        by_name(self.context.ask_all(request, carry_out(&self.context, &self.services, request)).await)
     }
 
     /// This node's time in Unix ms, without any unconfirmed jump ahead.

@@ -129,9 +129,7 @@ impl NodeContext {
 
     /// Whether a node is reached under its id: addresses get reused, so another one there is no answer.
     async fn answers(&self, node: &NodeRecord) -> bool {
-        let Ok(mut client) = self.peers.connect(&self.address_of(node)) else { return false };
-        let ask = client.status(proto::StatusRequest { to: self.peers.to(node.id) });
-        tokio::time::timeout(ANSWER_PATIENCE, ask).await.is_ok_and(|reply| reply.is_ok())
+        self.ask_at(node, &self.cluster_id(), &proto::StatusRequest::default(), ANSWER_PATIENCE).await.is_ok()
     }
 
     /// Lets a node go: its replicas are made elsewhere, then it is forgotten and refused. A living one only with

@@ -5,8 +5,9 @@
 use futures::future::join_all;
 use tracing::{error, warn};
 
-use super::{ADMIN_TIMEOUT, EXIT_GONE};
+use super::EXIT_GONE;
 use crate::context::NodeContext;
+use crate::context::ask::ASK_TIMEOUT;
 use crate::error::wire_text::Refusal;
 use crate::host::level::{Level, is_first_release, release_of};
 use crate::meta::NodeRecord;
@@ -60,7 +61,7 @@ async fn runs_first_release(context: &NodeContext, node: &NodeRecord) -> bool {
         return false;
     }
     let Ok(mut client) = context.peers.connect(&node.address()) else { return false };
-    let answer = tokio::time::timeout(ADMIN_TIMEOUT, client.upgrade(proto::UpgradeRequest::default())).await;
+    let answer = tokio::time::timeout(ASK_TIMEOUT, client.upgrade(proto::UpgradeRequest::default())).await;
     matches!(answer, Ok(Err(status)) if status.code() == tonic::Code::Unimplemented)
 }
 

@@ -4,16 +4,15 @@ use std::time::Duration;
 use tracing::info;
 use trine_store::model::Signal;
 
+use super::Cluster;
 use super::upgrade::{UpgradeError, unfinished};
-use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::NodeContext;
 use crate::context::file_settings::FileSettings;
-use crate::error::PeerError;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::{self, ChangeRecord, Command, Reply, Setting, SettingsChange, SettingsTable};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use crate::settings::frees_bytes;
 
 /// Longest wait of a request for its change to arrive in this node's metadata.
@@ -104,22 +103,16 @@ impl Cluster {
     /// Disk space that a change frees on all nodes, and the names of those that did not answer.
     async fn estimate(&self, change: &SettingsChange) -> (u64, Vec<String>) {
         let (mut bytes, mut silent) = (0u64, Vec::new());
-        for (node, answer) in self.ask_nodes(|node| self.estimate_of(node, change)).await {
+        let request = proto::SettingsRequest { to: None, change: meta::encode(change).into() };
+        let own =
+            async { proto::SettingsReply { frees_bytes: frees_bytes(&self.context, change), ..Default::default() } };
+        for (node, answer) in self.context.ask_all(&request, own).await {
             match answer {
-                Ok(frees) => bytes = bytes.saturating_add(frees),
+                Ok(reply) => bytes = bytes.saturating_add(reply.frees_bytes),
                 Err(_) => silent.push(node.name),
             }
         }
         (bytes, silent)
-    }
-
-    async fn estimate_of(&self, node: u64, change: &SettingsChange) -> Result<u64, PeerError> {
-        if node == self.context.node_id() {
-            return Ok(frees_bytes(&self.context, change));
-        }
-        let mut client = self.context.peers.client(node)?;
-        let request = proto::SettingsRequest { to: self.context.peers.to(node), change: meta::encode(change).into() };
-        Ok(answer(ADMIN_TIMEOUT, client.settings(request)).await?.frees_bytes)
     }
 }
 

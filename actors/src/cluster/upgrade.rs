@@ -8,8 +8,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use tracing::{info, warn};
 
-use super::{ADMIN_TIMEOUT, Cluster};
+use super::Cluster;
 use crate::context::NodeContext;
+use crate::context::ask::ASK_TIMEOUT;
 use crate::error::{Error, PeerError, chain, io_error};
 use crate::host::clock::unix_ms;
 use crate::host::identity::Identity;
@@ -111,7 +112,7 @@ async fn ask_all(
     let meta = context.meta();
     let knowing = meta.nodes.values().filter(|record| number_of(&record.version) > Level::FIRST.number());
     join_all(knowing.map(|record| {
-        let request = proto::UpgradeRequest { to: context.peers.to(record.id), prepare, hold };
+        let request = proto::UpgradeRequest { to: None, prepare, hold };
         ask(context, record, request)
     }))
     .await
@@ -124,10 +125,9 @@ async fn ask(
     request: proto::UpgradeRequest,
 ) -> Result<proto::UpgradeReply, PeerError> {
     if record.id == context.node_id() {
-        return answer(ADMIN_TIMEOUT, answer_upgrade(context, request)).await;
+        return answer(ASK_TIMEOUT, answer_upgrade(context, request)).await;
     }
-    let mut client = context.peers.client(record.id)?;
-    answer(ADMIN_TIMEOUT, client.upgrade(request)).await
+    context.ask(record.id, &request).await
 }
 
 /// Answers another node, or this one.
@@ -168,7 +168,7 @@ fn change_files(dir: &std::path::Path, current: Level, request: &proto::UpgradeR
 async fn view(context: &NodeContext, lost: &[String]) -> UpgradeView {
     let (meta, live) = (context.meta(), &context.live());
     let asks = meta.nodes.values().map(|record| async move {
-        let request = proto::UpgradeRequest { to: context.peers.to(record.id), prepare: 0, hold: None };
+        let request = proto::UpgradeRequest { to: None, prepare: 0, hold: None };
         // The record of a node that has just gone back to the old release still has the new one.
         let announced = live.get(&record.id).map_or(&record.version, |peer| &peer.node.version);
         let old = [&record.version, announced].into_iter().find(|version| number_of(version) < Level::NEWEST.number());
@@ -232,7 +232,7 @@ async fn finalize(context: &NodeContext, is_asked: bool, lost: &[String]) -> Res
     let raised = async {
         for record in present {
             let prepare = Level::NEWEST.number();
-            let request = proto::UpgradeRequest { to: context.peers.to(record.id), prepare, hold: None };
+            let request = proto::UpgradeRequest { to: None, prepare, hold: None };
             let prepared = ask(context, record, request).await;
             prepared.map_err(|source| UpgradeError::NotPrepared { name: record.name.clone(), source })?;
         }

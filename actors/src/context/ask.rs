@@ -88,8 +88,34 @@ impl NodeContext {
         timeout: Duration,
     ) -> Result<Q::Reply, PeerError> {
         let call = Call { client: self.peers.client(node)?, to: self.peers.to(node) };
-        let level = self.meta().level;
-        send(question, call, level, timeout).await
+        self.send_question(question, call, timeout).await
+    }
+
+    /// Asks a node at the address in its record, on a new connection. The asker need not be a member yet.
+    pub(crate) async fn ask_at<Q: Question>(
+        &self,
+        node: &NodeRecord,
+        cluster: &str,
+        question: &Q,
+        timeout: Duration,
+    ) -> Result<Q::Reply, PeerError> {
+        let to = Some(proto::Addressed { cluster: cluster.to_owned(), target_node: node.id });
+        let call = Call { client: self.peers.connect(&self.address_of(node))?, to };
+        self.send_question(question, call, timeout).await
+    }
+
+    async fn send_question<Q: Question>(
+        &self,
+        question: &Q,
+        call: Call,
+        timeout: Duration,
+    ) -> Result<Q::Reply, PeerError> {
+        // An older release refuses an unknown method without words, so it would look like a node that is down.
+        if self.meta().level < question.level() {
+            return Err(Refusal::NeedsLevel { level: question.level().number() }.into());
+        }
+        let reply = tokio::time::timeout(timeout, question.send(call)).await.map_err(|_| PeerError::Late)?;
+        reply.map_err(PeerError::from)
     }
 
     /// Asks some nodes at once.
@@ -138,12 +164,10 @@ pub(crate) fn by_name<T>(replies: Vec<(NodeRecord, T)>) -> Vec<(String, T)> {
     replies.into_iter().map(|(node, reply)| (node.name, reply)).collect()
 }
 
-/// Sends a question in a cluster of some level.
-async fn send<Q: Question>(question: &Q, call: Call, level: Level, timeout: Duration) -> Result<Q::Reply, PeerError> {
-    // An older release refuses an unknown method without words, so it would look like a node that is down.
-    if level < question.level() {
-        return Err(Refusal::NeedsLevel { level: question.level().number() }.into());
-    }
-    let reply = tokio::time::timeout(timeout, question.send(call)).await.map_err(|_| PeerError::Late)?;
-    reply.map_err(PeerError::from)
+/// Like [`by_name`], and keeps one part of each reply.
+pub(crate) fn parts_by_name<R, T>(
+    replies: Vec<(NodeRecord, Result<R, PeerError>)>,
+    part: fn(R) -> T,
+) -> Vec<(String, Result<T, PeerError>)> {
+    replies.into_iter().map(|(node, reply)| (node.name, reply.map(part))).collect()
 }

@@ -7,12 +7,12 @@ use trine_raft::ProposeError;
 use super::NodeContext;
 use crate::error::wire_text::Refusal;
 use crate::meta::{self, Command, Reply};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 
 /// Time limit for the metadata group to take a command.
 pub(crate) const COMMAND_PATIENCE: Duration = Duration::from_secs(10);
 /// Time limit for a proposal, on this node or another one.
-const PROPOSE_PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const PROPOSE_PATIENCE: Duration = Duration::from_secs(5);
 /// Time for which a command is repeated while the metadata group elects a leader.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(8);
 /// Pause between two tries meanwhile.
@@ -42,9 +42,8 @@ impl NodeContext {
         }
         let (_, leader) = status.leader.ok_or(Refusal::NoLeader)?;
         let failed = |error| meta::Error::of_leader(leader.0, error);
-        let mut client = self.peers.client(leader.0).map_err(failed)?;
-        let request = proto::ProposeRequest { to: self.peers.to(leader.0), command: meta::encode(command).into() };
-        let reply = self.unless_stopped(answer(PROPOSE_PATIENCE, client.propose(request))).await;
+        let request = proto::ProposeRequest { to: None, command: meta::encode(command).into() };
+        let reply = self.unless_stopped(self.ask(leader.0, &request)).await;
         let reply = reply.ok_or(meta::Error::Stopping)?.map_err(failed)?.reply;
         accepted(meta::decode("reply", &reply)?)
     }

@@ -2,16 +2,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Forwarder;
-use crate::error::PeerError;
 use crate::host::clock::unix_ms;
-use crate::rpc::answer;
 use crate::rpc::proto::{ProgressReply, ProgressRequest, TimeOf};
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Answers serve all shards for so long.
 pub(super) const FRESH_FOR: Duration = Duration::from_millis(500);
 /// Longest wait for a node that does not answer, for a shard without a majority, or for a scrape.
@@ -63,16 +59,14 @@ impl Forwarder {
         let now_ms = self.now_ms()?;
         let due_ms = now_ms - self.delay_ms();
         let meta = self.context.meta();
-        let others = self
-            .context
-            .live()
-            .into_iter()
-            .filter(|(node, peer)| peer.ready && *node != self.context.node_id() && meta.nodes.contains_key(node));
-        let answers = join_all(others.map(|(node, _)| self.ask(node))).await;
+        let mut others = self.context.live();
+        others.retain(|node, peer| peer.ready && *node != self.context.node_id() && meta.nodes.contains_key(node));
+        let answers = self.context.ask_each(others.into_keys().collect(), &ProgressRequest::default()).await;
         // After an outage, clients get one delay to send what they have kept.
-        let must_wait =
-            answers.iter().any(Result::is_err) || self.ruler.had_outage_since(unix_ms() as i64 - self.delay_ms());
-        let answers: Vec<ProgressReply> = answers.into_iter().flatten().chain([self.progress()]).collect();
+        let must_wait = answers.iter().any(|(_, answer)| answer.is_err())
+            || self.ruler.had_outage_since(unix_ms() as i64 - self.delay_ms());
+        let answers: Vec<ProgressReply> =
+            answers.into_iter().filter_map(|(_, answer)| answer.ok()).chain([self.progress()]).collect();
 
         let mut evaluated: BTreeMap<u64, i64> = BTreeMap::new();
         for group in answers.iter().flat_map(|answer| &answer.evaluated) {
@@ -90,10 +84,5 @@ impl Forwarder {
             complete_ms,
             sent: answers.into_iter().flat_map(|answer| answer.sent).collect(),
         })
-    }
-
-    async fn ask(&self, node: u64) -> Result<ProgressReply, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        answer(ANSWER_TIMEOUT, client.progress(ProgressRequest { to: self.context.peers.to(node) })).await
     }
 }

@@ -3,19 +3,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
+use tonic::Status;
 use trine_query::keep::Progress;
 use trine_query::savings::KeepRule;
 
 use super::position::{self, Position};
 use super::window::horizon_ms;
 use super::{Copier, LOOK_EVERY, Place, pass, rule_ids, rules_of};
+use crate::context::ask::Question;
 use crate::host::clock::unix_ms;
 use crate::meta::{MetaState, OperationState, decode, encode};
-use crate::rpc::{answer, proto};
+use crate::rpc::{Call, proto};
 use crate::shard::Expiry;
 
 /// Interval between two surveys while a rule is behind. There are none otherwise.
@@ -30,6 +33,23 @@ const PROBLEM_CHARS_MAX: usize = 400;
 pub(super) struct Report {
     position: Position,
     problem: Option<String>,
+}
+
+/// Asks a node for its [`Copier::reports`].
+struct Positions;
+
+#[async_trait]
+impl Question for Positions {
+    type Reply = Bytes;
+
+    fn timeout(&self) -> Duration {
+        TIMEOUT
+    }
+
+    async fn send(&self, mut call: Call) -> Result<Bytes, Status> {
+        let request = proto::StepRequest { to: call.to, step: Bytes::new() };
+        Ok(call.client.keeping(request).await?.into_inner().done)
+    }
 }
 
 impl Copier {
@@ -90,9 +110,7 @@ impl Copier {
         let encoded = if node == self.context.node_id() {
             tokio::time::timeout(TIMEOUT, self.reports()).await.ok()?
         } else {
-            let mut client = self.context.peers.client(node).ok()?;
-            let request = proto::StepRequest { to: self.context.peers.to(node), step: Bytes::new() };
-            answer(TIMEOUT, client.keeping(request)).await.ok()?.done
+            self.context.ask(node, &Positions).await.ok()?
         };
         decode("positions of keep rules", &encoded).ok()
     }

@@ -19,7 +19,7 @@ use crate::error::wire_text::{Reason, Refusal};
 use crate::host::clock::unix_ms;
 use crate::host::healing::{Found, Kind, Record, State};
 use crate::meta::{self, Command, MetaState, Reply};
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use crate::shard::directory;
 
 /// Between two tries to have a replica replaced.
@@ -105,11 +105,9 @@ fn metadata_healed(reason: &Reason) -> Option<&'static str> {
 
 /// Shards that another node leads.
 async fn led_elsewhere(context: &NodeContext) -> BTreeSet<u32> {
-    let others = context.live().into_keys().filter(|node| *node != context.node_id());
-    let asks = others.map(|node| async move {
-        let request = proto::StatusRequest { to: context.peers.to(node) };
-        answer(STATUS_TIMEOUT, context.peers.client(node)?.status(request)).await
-    });
+    let request = proto::StatusRequest::default();
+    let asks: Vec<_> =
+        context.live_others().into_iter().map(|node| context.ask_within(node, &request, STATUS_TIMEOUT)).collect();
     let replicas = join_all(asks).await.into_iter().flatten().flat_map(|status| status.replicas);
     replicas.filter(|replica| replica.leads).map(|replica| replica.shard).collect()
 }

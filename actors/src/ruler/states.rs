@@ -2,20 +2,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use futures::future::join_all;
+use async_trait::async_trait;
+use tonic::Status;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup};
 use trine_query::rules::status::{GroupStatus, Health, RuleStates};
 
 use super::Ruler;
 use super::key::GroupKey;
-use crate::error::PeerError;
-use crate::rpc::{answer, proto};
-
-/// Time limit for another node's answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+use crate::context::ask::Question;
+use crate::rpc::{Call, proto};
 
 /// Groups without an owner that a warning names.
 const NAMED_MAX: usize = 5;
@@ -148,11 +145,9 @@ impl Ruler {
     /// States of a tenant's groups on all nodes, by file and name. A group that no node evaluates has no state yet.
     pub(crate) async fn states(&self, tenant: &str) -> RuleStates {
         let (context, wanted) = (&self.context, self.wanted.load_full());
-        let me = context.node_id();
-        let others: Vec<u64> = context.live().keys().copied().filter(|node| *node != me).collect();
-        let asks = others.into_iter().map(|node| async move { (node, self.ask(node, tenant).await) });
+        let request = proto::RulesRequest { to: None, tenant: tenant.to_owned() };
         let mut out = RuleStates { groups: self.own_states(tenant), warnings: Vec::new() };
-        for (node, answer) in join_all(asks).await {
+        for (node, answer) in context.ask_each(context.live_others(), &request).await {
             match answer {
                 Ok(groups) => out.groups.extend(groups),
                 Err(error) => {
@@ -191,12 +186,15 @@ impl Ruler {
             .dedup_by(|next, kept| (&next.file, &next.name, next.language) == (&kept.file, &kept.name, kept.language));
         out
     }
+}
 
-    async fn ask(&self, node: u64, tenant: &str) -> Result<Vec<GroupStatus>, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        let request = proto::RulesRequest { to: self.context.peers.to(node), tenant: tenant.to_owned() };
-        let reply = answer(PATIENCE, client.rules(request)).await?;
-        serde_json::from_slice(&reply.groups)
-            .map_err(|error| PeerError::from(tonic::Status::data_loss(format!("states of rules: {error}"))))
+#[async_trait]
+impl Question for proto::RulesRequest {
+    type Reply = Vec<GroupStatus>;
+
+    async fn send(&self, mut call: Call) -> Result<Self::Reply, Status> {
+        let request = Self { to: call.to, tenant: self.tenant.clone() };
+        let reply = call.client.rules(request).await?.into_inner();
+        serde_json::from_slice(&reply.groups).map_err(|error| Status::data_loss(format!("states of rules: {error}")))
     }
 }

@@ -1,18 +1,14 @@
 //! States of targets: those on this node, and those that the other nodes report.
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::future::join_all;
+use async_trait::async_trait;
+use tonic::Status;
 use trine_collect::scrape::Scraper;
 use trine_query::targets::{ActiveTarget, Targets, TargetsAsk};
 
 use super::ClusterEnv;
-use crate::context::NodeContext;
-use crate::error::PeerError;
-use crate::rpc::{answer, proto};
-
-/// Time limit for another node's answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+use crate::context::ask::Question;
+use crate::rpc::{Call, proto};
 
 pub(crate) fn own_targets(scraper: &Scraper<ClusterEnv>, ask: &TargetsAsk) -> Vec<ActiveTarget> {
     let context = &scraper.env().context;
@@ -21,15 +17,10 @@ pub(crate) fn own_targets(scraper: &Scraper<ClusterEnv>, ask: &TargetsAsk) -> Ve
 
 /// The targets of the cluster. A node that does not answer causes a warning.
 pub(crate) async fn targets(scraper: &Arc<Scraper<ClusterEnv>>, ask: TargetsAsk) -> Targets {
-    let (context, asked) = (&scraper.env().context, &ask);
-    let is_asked = |node: &u64| *node != context.node_id() && ask.with_active && scraper.has_jobs();
-    let asks = context
-        .live()
-        .into_keys()
-        .filter(is_asked)
-        .map(|node| async move { (node, ask_node(context, node, asked).await) });
+    let context = &scraper.env().context;
+    let others = if ask.with_active && scraper.has_jobs() { context.live_others() } else { Vec::new() };
     let (mut owned, mut warnings) = (own_targets(scraper, &ask), Vec::new());
-    for (node, answer) in join_all(asks).await {
+    for (node, answer) in context.ask_each(others, &ask).await {
         match answer {
             Ok(states) => owned.extend(states),
             Err(error) => {
@@ -45,10 +36,14 @@ pub(crate) async fn targets(scraper: &Arc<Scraper<ClusterEnv>>, ask: TargetsAsk)
     targets
 }
 
-async fn ask_node(context: &NodeContext, node: u64, ask: &TargetsAsk) -> Result<Vec<ActiveTarget>, PeerError> {
-    let unreadable = |error| PeerError::from(tonic::Status::data_loss(format!("states of targets: {error}")));
-    let ask = serde_json::to_vec(ask).map_err(unreadable)?.into();
-    let mut client = context.peers.client(node)?;
-    let reply = answer(PATIENCE, client.targets(proto::TargetsRequest { to: context.peers.to(node), ask })).await?;
-    serde_json::from_slice(&reply.targets).map_err(unreadable)
+#[async_trait]
+impl Question for TargetsAsk {
+    type Reply = Vec<ActiveTarget>;
+
+    async fn send(&self, mut call: Call) -> Result<Self::Reply, Status> {
+        let unreadable = |error: serde_json::Error| Status::data_loss(format!("states of targets: {error}"));
+        let request = proto::TargetsRequest { to: call.to, ask: serde_json::to_vec(self).map_err(unreadable)?.into() };
+        let reply = call.client.targets(request).await?.into_inner();
+        serde_json::from_slice(&reply.targets).map_err(unreadable)
+    }
 }

@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tonic::Status;
 use trine_store::objects::ObjectChange;
 
 use super::sweep::Report;
@@ -12,8 +15,9 @@ use super::upload::change_objects;
 use super::{Keeper, NodeTier};
 use crate::backup::BackupError;
 use crate::context::NodeContext;
+use crate::context::ask::Question;
 use crate::meta::{decode, encode};
-use crate::rpc::{answer, proto};
+use crate::rpc::{Call, proto};
 use crate::shard::ShardHandle;
 
 /// Time limit for the seal of a round.
@@ -44,20 +48,31 @@ enum Answer<T> {
     Failed { reason: String },
 }
 
+#[async_trait]
+impl Question for Step {
+    /// An encoded [`Answer`], whose type depends on the step.
+    type Reply = Bytes;
+
+    fn timeout(&self) -> Duration {
+        match self {
+            Self::Status | Self::Pressed => Duration::from_secs(3),
+            Self::Verify { .. } => Duration::from_secs(900),
+            _ => 2 * SEAL_TIMEOUT,
+        }
+    }
+
+    async fn send(&self, mut call: Call) -> Result<Bytes, Status> {
+        let request = proto::StepRequest { to: call.to, step: encode(self).into() };
+        Ok(call.client.tier(request).await?.into_inner().done)
+    }
+}
+
 /// Asks a node, this one included.
 pub(super) async fn ask<T: DeserializeOwned>(context: &NodeContext, node: u64, step: &Step) -> Result<T, BackupError> {
-    let timeout = match step {
-        Step::Status | Step::Pressed => Duration::from_secs(3),
-        Step::Verify { .. } => Duration::from_secs(900),
-        _ => 2 * SEAL_TIMEOUT,
-    };
-    let asked = async {
-        let request = proto::StepRequest { to: context.peers.to(node), step: encode(step).into() };
-        answer(timeout, context.peers.client(node)?.tier(request)).await
-    };
     let name = context.node_name(node);
-    let reply = asked.await.map_err(|error| BackupError::interrupted(format!("node {name} {error}")))?;
-    match decode("step", &reply.done).map_err(BackupError::interrupted)? {
+    let reply =
+        context.ask(node, step).await.map_err(|error| BackupError::interrupted(format!("node {name} {error}")))?;
+    match decode("step", &reply).map_err(BackupError::interrupted)? {
         Answer::Done(value) => Ok(value),
         Answer::Failed { reason } => Err(BackupError::Remote { reason: format!("node {name}: {reason}") }),
     }

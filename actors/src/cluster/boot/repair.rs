@@ -18,7 +18,7 @@ use crate::host::healing::State;
 use crate::host::identity::{ANY_CLUSTER, Identity};
 use crate::meta::{self, Command, META_SHARD, Reply};
 use crate::reconciler::remains::OF_A_CLUSTER;
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 
 /// Time limit for a member's answer. A member that is starting does not answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,9 +37,9 @@ impl Living {
         let is_member = |peer: &Peer| !peer.cluster.is_empty() && [&*peer.cluster, ANY_CLUSTER].contains(&cluster);
         let others = context.live().into_values().filter(|peer| peer.node.id != context.node_id() && is_member(peer));
         let asks = others.map(|peer| async move {
-            let mut client = context.peers.connect(&context.address_of(&peer.node)).ok()?;
-            let status = client.status(proto::StatusRequest { to: addressed(&peer) });
-            let mut led = answer(ANSWER_TIMEOUT, status).await.ok()?.replicas;
+            let status =
+                context.ask_at(&peer.node, &peer.cluster, &proto::StatusRequest::default(), ANSWER_TIMEOUT).await;
+            let mut led = status.ok()?.replicas;
             led.retain(|replica| replica.leads);
             Some((peer, led))
         });
@@ -48,10 +48,6 @@ impl Living {
         let members = answers.into_iter().filter(|(peer, _)| peer.cluster == leader.cluster);
         Some(Self { shards: members.flat_map(|(_, led)| led).collect(), leader })
     }
-}
-
-fn addressed(peer: &Peer) -> Option<proto::Addressed> {
-    Some(proto::Addressed { cluster: peer.cluster.clone(), target_node: peer.node.id })
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -157,9 +153,9 @@ pub(super) async fn renew_metadata(context: &NodeContext, leader: &Peer, record:
     let (replica, node) = (reply.meta_replica, context.node_id());
     let command = meta::encode(&Command::ReplaceReplica { shard: META_SHARD, replica, node, lost: true }).into();
     let refused = |source| Error::NotTakenIn { member: leader.node.name.clone(), source };
-    let mut client = context.peers.connect(&context.address_of(&leader.node)).map_err(refused)?;
-    let proposed = client.propose(proto::ProposeRequest { to: addressed(leader), command });
-    reply.meta_replica = match meta::decode("reply", &answer(ANSWER_TIMEOUT, proposed).await.map_err(refused)?.reply) {
+    let request = proto::ProposeRequest { to: None, command };
+    let proposed = context.ask_at(&leader.node, &leader.cluster, &request, ANSWER_TIMEOUT).await.map_err(refused)?;
+    reply.meta_replica = match meta::decode("reply", &proposed.reply) {
         Ok(Reply::Replica(new)) => new,
         Ok(Reply::Refused(refusal)) => return Err(refused(refusal.into())),
         _ => return Err(refused(PeerError::Silent)),
