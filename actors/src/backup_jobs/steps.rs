@@ -193,9 +193,7 @@ async fn copy(
                 manifest,
                 names_objects,
             });
-            if context.meta().backups.archive(context.stamp_ms()) == Some(to) {
-                archiver.archive(handle, &target, mark.index).await?;
-            }
+            archiver.archive(handle, &target, mark.index).await?;
         }
         let (target, meter) = (target.clone(), shown.meter());
         let store = context.config.object_store.clone();
