@@ -4,6 +4,7 @@
 //! admin links overview backtest audit    JSON documents of Trine's own routes
 //! alerting views explain deletions       those of silences, saved views, Explain and deletions
 //! keep usage drop_rules                  those of kept traces, usage and drop rules
+//! log_policy                             a tenant's rules for log lines and their queries
 //! remote_write remote_read loki_push     protobuf messages of Prometheus and Loki
 //! chunk snappy                           Prometheus' chunks; the compression of these messages
 //! tenant headers credentials             names of tenants; equal headers; the admin token
@@ -21,6 +22,7 @@ pub mod explain;
 pub mod headers;
 pub mod keep;
 pub mod links;
+pub mod log_policy;
 pub mod loki_push;
 pub mod overview;
 pub mod remote_read;

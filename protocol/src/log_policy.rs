@@ -1,4 +1,4 @@
-//! Switches, lists and rules for the logs of a tenant. Upper bounds are in [`super::TenantLimits`].
+//! Switches, lists and rules for the logs of a tenant. `actors` reads them from the settings, and `api` applies them.
 use std::sync::{Arc, LazyLock};
 
 use trine_store::index::Matcher;
@@ -85,13 +85,13 @@ impl Default for LogPolicy {
 
 impl LogPolicy {
     /// The default, which all tenants without settings share.
-    pub(crate) fn usual() -> Arc<Self> {
+    pub fn usual() -> Arc<Self> {
         static USUAL: LazyLock<Arc<LogPolicy>> = LazyLock::new(Arc::default);
         USUAL.clone()
     }
 
     /// Whether lines get a level. The level is structured metadata.
-    pub(crate) fn adds_levels(&self) -> bool {
+    pub fn adds_levels(&self) -> bool {
         self.discovers_levels && self.allows_metadata
     }
 }
@@ -107,7 +107,7 @@ pub enum Place {
 
 impl Place {
     /// The place that the first fitting rule gives to a name, or else this one.
-    pub(crate) fn unless_ruled(self, rules: &[AttributeRule], name: &str) -> Self {
+    pub fn unless_ruled(self, rules: &[AttributeRule], name: &str) -> Self {
         rules.iter().find(|rule| rule.names.matches(name)).map_or(self, |rule| rule.place)
     }
 }
