@@ -52,10 +52,10 @@ pub use origins::{Aside, Origin, Recovery, Source};
 pub use restore::{NewRestore, RestoreRoute, Restored};
 pub use rules::{StoredGroup, StoredGroups};
 pub use savings::SavingsTable;
+pub(crate) use settings::log_policy;
 pub use settings::{
-    AttributeAction, AttributeRule, BlockedQuery, ChangeRecord, ChangeState, DocumentError, ImportError,
-    ImportedLimits, LimitsSource, LogSettings, NewValues, OtlpRules, Row, Setting, SettingError, SettingValue,
-    SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
+    ChangeRecord, ChangeState, DocumentError, ImportError, ImportedLimits, LimitsSource, NewValues, Row, Setting,
+    SettingError, SettingValue, SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
 };
 pub use splits::{DoneSplit, Splits, even_cuts};
 pub use spread::{SpreadRecord, StreamPlaces};

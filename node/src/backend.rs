@@ -108,7 +108,7 @@ impl Ingest for ClusterBackend {
     }
 
     fn log_policy(&self, tenant: &str) -> Option<LogPolicy> {
-        self.cluster.limits(tenant)?.logs().map(limits::log_policy)
+        self.cluster.limits(tenant)?.logs().cloned()
     }
 
     fn over_rate(&self, tenant: &str, signal: Signal) -> Option<OverRate> {

@@ -1,6 +1,7 @@
 //! Switches, lists and rules for the logs of a tenant. `actors` reads them from the settings, and `api` applies them.
 use std::sync::{Arc, LazyLock};
 
+use serde::Deserialize;
 use trine_store::index::Matcher;
 
 /// Labels that may name the service, best first.
@@ -44,6 +45,8 @@ pub struct LogPolicy {
     pub truncation_mark: Option<String>,
     /// Whether lines may have structured metadata.
     pub allows_metadata: bool,
+    /// Whether the limit for the age of lines applies.
+    pub rejects_old: bool,
     /// Labels that give a stream its `service_name`, best first. Without any, streams get none.
     pub service_labels: Vec<String>,
     /// Whether lines get a `detected_level`.
@@ -69,6 +72,7 @@ impl Default for LogPolicy {
         Self {
             truncation_mark: None,
             allows_metadata: true,
+            rejects_old: true,
             service_labels: SERVICE_LABELS.map(str::to_owned).into(),
             discovers_levels: true,
             level_fields: LEVEL_FIELDS.map(str::to_owned).into(),
@@ -96,12 +100,16 @@ impl LogPolicy {
     }
 }
 
-/// Place of an attribute in a stored line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Place of an attribute in a stored line. Settings name it by Loki's `action`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub enum Place {
+    #[serde(rename = "index_label")]
     Label,
+    #[default]
+    #[serde(rename = "structured_metadata")]
     Metadata,
     /// The attribute is dropped.
+    #[serde(rename = "drop")]
     Nowhere,
 }
 

@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 use trine_store::model::TENANT_BYTES_MAX;
 use trine_store::model::tenant::Companion;
 
-pub use document::{AttributeAction, AttributeRule, BlockedQuery, DocumentError, OtlpRules};
+pub use document::DocumentError;
 pub use import::{ImportError, ImportedLimits, LimitsSource, import_limits};
-pub use logs::LogSettings;
+pub(crate) use logs::log_policy;
 pub use setting::{Setting, SettingError, hours_of};
 pub use value::SettingValue;
 

@@ -2,11 +2,12 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
+use trine_protocol::log_policy::LogPolicy;
 use trine_store::model::Signal;
 use trine_store::model::tenant::is_companion;
 
 use super::bucket::Rate;
-use crate::meta::{LogSettings, Row, Setting, SettingsRows};
+use crate::meta::{Row, Setting, SettingsRows, log_policy};
 
 /// Limits that could drop records of the audit trail, or hide them from queries.
 const AGAINST_THE_TRAIL: [Setting; 12] = [
@@ -32,7 +33,7 @@ pub struct TenantLimits {
     /// The values of [`Setting::LOGS`] that are set, and the retention beside rules for streams.
     logs: Row,
     /// The same, compiled at their first use.
-    compiled: OnceLock<LogSettings>,
+    compiled: OnceLock<LogPolicy>,
 }
 
 impl PartialEq for TenantLimits {
@@ -48,8 +49,8 @@ impl TenantLimits {
     }
 
     /// Switches, lists and rules for logs; `None` if none of them is set.
-    pub fn logs(&self) -> Option<&LogSettings> {
-        (!self.logs.is_empty()).then(|| self.compiled.get_or_init(|| LogSettings::from(&self.logs)))
+    pub fn logs(&self) -> Option<&LogPolicy> {
+        (!self.logs.is_empty()).then(|| self.compiled.get_or_init(|| log_policy(&self.logs)))
     }
 
     /// Samples a second for metrics, bytes a second for logs and traces.

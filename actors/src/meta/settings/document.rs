@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use trine_protocol::log_policy::{AttributeRule, BlockedQuery, OtlpRules, Place};
 use trine_query::go::yaml;
 use trine_store::index::{MatchOp, Matcher, MatcherError};
 
@@ -67,10 +68,10 @@ impl DocumentForm {
             return Err(DocumentError::TooLong);
         }
         match self {
-            Self::BlockedQueries => drop(BlockedQuery::read_all(&json)?),
-            Self::Otlp => drop(OtlpRules::read(&json)?),
+            Self::BlockedQueries => drop(read_blocked_queries(&json)?),
+            Self::Otlp => drop(read_otlp_rules(&json)?),
             Self::StreamRetention => drop(super::streams::read_all(&json)?),
-            Self::Syslog => drop(AttributeRule::read_all(&json)?),
+            Self::Syslog => drop(read_attribute_rules(&json)?),
         }
         Ok(json)
     }
@@ -93,139 +94,90 @@ pub(super) fn each<T>(rules: Vec<Value>, read: fn(Value) -> Result<T, DocumentEr
     (1..).zip(rules).map(one).collect()
 }
 
-/// Effect of a rule on an attribute.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum AttributeAction {
-    IndexLabel,
-    #[default]
-    StructuredMetadata,
-    Drop,
+pub(super) fn read_attribute_rules(json: &str) -> Result<Vec<AttributeRule>, DocumentError> {
+    each(from_json(json)?, read_attribute_rule)
 }
 
-/// A rule for the attributes of OTLP, or for the fields of syslog.
-#[derive(Clone, Debug)]
-pub struct AttributeRule {
-    pub action: AttributeAction,
-    /// Matches the names that the rule is for.
-    pub names: Matcher,
-}
-
-impl AttributeRule {
-    pub(super) fn read_all(json: &str) -> Result<Vec<Self>, DocumentError> {
-        each(from_json(json)?, Self::read)
+fn read_attribute_rule(rule: Value) -> Result<AttributeRule, DocumentError> {
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields, expecting = "a rule with `action`, and `attributes` or `regex`")]
+    struct Written {
+        action: Place,
+        attributes: Vec<String>,
+        regex: Option<String>,
     }
-
-    fn read(rule: Value) -> Result<Self, DocumentError> {
-        #[derive(Default, Deserialize)]
-        #[serde(default, deny_unknown_fields, expecting = "a rule with `action`, and `attributes` or `regex`")]
-        struct Written {
-            action: AttributeAction,
-            attributes: Vec<String>,
-            regex: Option<String>,
-        }
-        let Written { action, attributes, regex } = from_value(rule)?;
-        let names = match regex.filter(|regex| !regex.is_empty()) {
-            Some(regex) if attributes.is_empty() => Matcher::new("", MatchOp::Regex, regex)?,
-            None if !attributes.is_empty() => Matcher::any_of("", attributes.iter().map(String::as_str)),
-            _ => return Err(DocumentError::Names),
-        };
-        Ok(Self { action, names })
-    }
+    let Written { action, attributes, regex } = from_value(rule)?;
+    let names = match regex.filter(|regex| !regex.is_empty()) {
+        Some(regex) if attributes.is_empty() => Matcher::new("", MatchOp::Regex, regex)?,
+        None if !attributes.is_empty() => Matcher::any_of("", attributes.iter().map(String::as_str)),
+        _ => return Err(DocumentError::Names),
+    };
+    Ok(AttributeRule { place: action, names })
 }
 
-/// Loki's `otlp_config`.
-#[derive(Clone, Debug, Default)]
-pub struct OtlpRules {
-    /// Whether the usual resource attributes become labels only by a rule.
-    pub ignores_defaults: bool,
-    pub resource: Vec<AttributeRule>,
-    pub scope: Vec<AttributeRule>,
-    pub record: Vec<AttributeRule>,
-    pub severity_is_label: bool,
-    /// The document as JSON. Empty if there is none.
-    pub json: String,
+/// Reads Loki's `otlp_config`.
+pub(super) fn read_otlp_rules(json: &str) -> Result<OtlpRules, DocumentError> {
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields, expecting = "a mapping with `attributes_config`")]
+    struct Resource {
+        ignore_defaults: bool,
+        attributes_config: Vec<Value>,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields, expecting = "a mapping with keys such as `resource_attributes`")]
+    struct Written {
+        resource_attributes: Resource,
+        scope_attributes: Vec<Value>,
+        log_attributes: Vec<Value>,
+        severity_text_as_label: bool,
+    }
+    let written: Written = from_json(json)?;
+    let rules = |list, rules| {
+        each(rules, read_attribute_rule).map_err(|error| DocumentError::InList { list, mistake: Box::new(error) })
+    };
+    Ok(OtlpRules {
+        ignores_defaults: written.resource_attributes.ignore_defaults,
+        resource: rules("resource_attributes", written.resource_attributes.attributes_config)?,
+        scope: rules("scope_attributes", written.scope_attributes)?,
+        record: rules("log_attributes", written.log_attributes)?,
+        severity_is_label: written.severity_text_as_label,
+        json: if json == NONE { String::new() } else { json.to_owned() },
+    })
 }
 
-impl OtlpRules {
-    pub(super) fn read(json: &str) -> Result<Self, DocumentError> {
-        #[derive(Default, Deserialize)]
-        #[serde(default, deny_unknown_fields, expecting = "a mapping with `attributes_config`")]
-        struct Resource {
-            ignore_defaults: bool,
-            attributes_config: Vec<Value>,
-        }
-        #[derive(Default, Deserialize)]
-        #[serde(default, deny_unknown_fields, expecting = "a mapping with keys such as `resource_attributes`")]
-        struct Written {
-            resource_attributes: Resource,
-            scope_attributes: Vec<Value>,
-            log_attributes: Vec<Value>,
-            severity_text_as_label: bool,
-        }
-        let written: Written = from_json(json)?;
-        let rules = |list, rules| {
-            each(rules, AttributeRule::read).map_err(|error| DocumentError::InList { list, mistake: Box::new(error) })
-        };
-        Ok(Self {
-            ignores_defaults: written.resource_attributes.ignore_defaults,
-            resource: rules("resource_attributes", written.resource_attributes.attributes_config)?,
-            scope: rules("scope_attributes", written.scope_attributes)?,
-            record: rules("log_attributes", written.log_attributes)?,
-            severity_is_label: written.severity_text_as_label,
-            json: if json == NONE { String::new() } else { json.to_owned() },
-        })
-    }
+/// Reads Loki's `blocked_queries`.
+pub(super) fn read_blocked_queries(json: &str) -> Result<Vec<BlockedQuery>, DocumentError> {
+    each(from_json(json)?, read_blocked_query)
 }
 
-/// One item of Loki's `blocked_queries`.
-#[derive(Clone, Debug)]
-pub struct BlockedQuery {
-    /// Matches the text of a query without the blanks around it. `None`: any text.
-    pub text: Option<Matcher>,
-    /// Hash of a query. It counts in place of `text`, unless it is 0.
-    pub hash: u32,
-    /// Some of `metric`, `filter` and `limited`. Empty: all.
-    pub types: Vec<String>,
-    /// Pairs that the header `X-Query-Tags` must have.
-    pub tags: Vec<(String, String)>,
-}
-
-impl BlockedQuery {
-    pub(super) fn read_all(json: &str) -> Result<Vec<Self>, DocumentError> {
-        each(from_json(json)?, Self::read)
+fn read_blocked_query(rule: Value) -> Result<BlockedQuery, DocumentError> {
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields, expecting = "a rule with keys such as `pattern` and `regex`")]
+    struct Written {
+        pattern: String,
+        regex: bool,
+        hash: u32,
+        /// A list, or a text with commas.
+        types: Value,
+        /// YAML makes numbers and booleans of some values.
+        query_tags: BTreeMap<String, Value>,
     }
-
-    fn read(rule: Value) -> Result<Self, DocumentError> {
-        #[derive(Default, Deserialize)]
-        #[serde(default, deny_unknown_fields, expecting = "a rule with keys such as `pattern` and `regex`")]
-        struct Written {
-            pattern: String,
-            regex: bool,
-            hash: u32,
-            /// A list, or a text with commas.
-            types: Value,
-            /// YAML makes numbers and booleans of some values.
-            query_tags: BTreeMap<String, Value>,
-        }
-        let Written { pattern, regex, hash, types, query_tags } = from_value(rule)?;
-        let types: Vec<String> = match types {
-            Value::Null => Vec::new(),
-            Value::String(text) => items(&text).map(str::to_owned).collect(),
-            list => from_value(list)?,
-        };
-        if let Some(name) = types.iter().find(|name| !QUERY_TYPES.contains(&name.as_str())) {
-            return Err(DocumentError::QueryType { name: name.clone() });
-        }
-        let text = match pattern.trim() {
-            "" => None,
-            _ if regex => Some(anywhere(&pattern)?),
-            whole => Some(Matcher::equal("", whole)),
-        };
-        let tag =
-            |(name, value): (String, Value)| (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-        Ok(Self { text, hash, types, tags: query_tags.into_iter().map(tag).collect() })
+    let Written { pattern, regex, hash, types, query_tags } = from_value(rule)?;
+    let types: Vec<String> = match types {
+        Value::Null => Vec::new(),
+        Value::String(text) => items(&text).map(str::to_owned).collect(),
+        list => from_value(list)?,
+    };
+    if let Some(name) = types.iter().find(|name| !QUERY_TYPES.contains(&name.as_str())) {
+        return Err(DocumentError::QueryType { name: name.clone() });
     }
+    let text = match pattern.trim() {
+        "" => None,
+        _ if regex => Some(anywhere(&pattern)?),
+        whole => Some(Matcher::equal("", whole)),
+    };
+    let tag = |(name, value): (String, Value)| (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    Ok(BlockedQuery { text, hash, types, tags: query_tags.into_iter().map(tag).collect() })
 }
 
 /// Matches the texts in which a regex finds something.

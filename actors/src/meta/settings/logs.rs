@@ -1,6 +1,8 @@
 //! Settings for the lines and queries of a tenant's logs, under the names of Loki's overrides. Those that are upper bounds
 //! are among [`Setting::LIMITS`].
-use super::document::{AttributeRule, BlockedQuery, DocumentForm, OtlpRules};
+use trine_protocol::log_policy::LogPolicy;
+
+use super::document::{DocumentForm, read_attribute_rules, read_blocked_queries, read_otlp_rules};
 use super::limit::LimitForm;
 use super::list::{ListForm, NONE, items};
 use super::setting::{DAY_MS, Form, SWITCH};
@@ -55,62 +57,40 @@ impl Setting {
     }
 }
 
-/// The values of [`Setting::LOGS`] for one tenant, with their regexes compiled.
-#[derive(Clone, Debug)]
-pub struct LogSettings {
-    /// End of a line that was cut. `None`: long lines are refused.
-    pub truncation_mark: Option<String>,
-    pub allows_metadata: bool,
-    /// Whether [`Setting::LogsAge`] counts.
-    pub rejects_old: bool,
-    pub service_labels: Vec<String>,
-    pub discovers_levels: bool,
-    pub level_fields: Vec<String>,
-    pub enforced_labels: Vec<String>,
-    pub required_labels: Vec<String>,
-    pub matchers_min: u64,
-    pub blocked_queries: Vec<BlockedQuery>,
-    pub otlp: OtlpRules,
-    pub syslog: Vec<AttributeRule>,
-    /// The rules for the retention of streams as JSON, and the retention of other streams in ms. `None` without such rules.
-    pub stream_retention: Option<(String, u64)>,
-}
-
-impl From<&Row> for LogSettings {
-    /// A setting that the row lacks has its default.
-    fn from(row: &Row) -> Self {
-        let number =
-            |setting: Setting| row.get(&setting).and_then(SettingValue::number).unwrap_or(setting.first_value());
-        let text = |setting: Setting| row.get(&setting).map_or_else(|| setting.text(0), |value| setting.show(value));
-        let names = |setting| items(&text(setting)).map(str::to_owned).collect::<Vec<_>>();
-        let mark = Some(text(Setting::LogsTruncateMark)).filter(|mark| mark != NONE).unwrap_or_default();
-        // Loki takes an empty list of fields for the usual ones.
-        let level_fields = Some(names(Setting::LogsLevelFields)).filter(|fields| !fields.is_empty());
-        // The table has only documents that were read without an error before.
-        Self {
-            truncation_mark: (number(Setting::LogsTruncate) == 1).then_some(mark),
-            allows_metadata: number(Setting::LogsMetadata) == 1,
-            rejects_old: number(Setting::LogsRejectOld) == 1,
-            service_labels: names(Setting::LogsServiceLabels),
-            discovers_levels: number(Setting::LogsLevels) == 1,
-            level_fields: level_fields.unwrap_or_else(|| items(LEVEL_FIELDS).map(str::to_owned).collect()),
-            enforced_labels: names(Setting::LogsEnforcedLabels),
-            required_labels: names(Setting::LogsRequiredLabels),
-            matchers_min: number(Setting::LogsMatchers),
-            blocked_queries: BlockedQuery::read_all(&text(Setting::LogsBlockedQueries)).unwrap_or_default(),
-            otlp: OtlpRules::read(&text(Setting::LogsOtlpRules)).unwrap_or_default(),
-            stream_retention: Some(text(Setting::LogsStreamRetention))
-                .filter(|json| json != NONE)
-                .map(|json| (json, number(Setting::RetentionLogs))),
-            syslog: AttributeRule::read_all(&text(Setting::LogsSyslogRules)).unwrap_or_default(),
-        }
+/// Compiles the values of [`Setting::LOGS`] for one tenant. A setting that the row lacks has its default.
+pub(crate) fn log_policy(row: &Row) -> LogPolicy {
+    let number = |setting: Setting| row.get(&setting).and_then(SettingValue::number).unwrap_or(setting.first_value());
+    let text = |setting: Setting| row.get(&setting).map_or_else(|| setting.text(0), |value| setting.show(value));
+    let names = |setting| items(&text(setting)).map(str::to_owned).collect::<Vec<_>>();
+    let mark = Some(text(Setting::LogsTruncateMark)).filter(|mark| mark != NONE).unwrap_or_default();
+    // Loki takes an empty list of fields for the usual ones.
+    let level_fields = Some(names(Setting::LogsLevelFields)).filter(|fields| !fields.is_empty());
+    // The table has only documents that were read without an error before.
+    LogPolicy {
+        truncation_mark: (number(Setting::LogsTruncate) == 1).then_some(mark),
+        allows_metadata: number(Setting::LogsMetadata) == 1,
+        rejects_old: number(Setting::LogsRejectOld) == 1,
+        service_labels: names(Setting::LogsServiceLabels),
+        discovers_levels: number(Setting::LogsLevels) == 1,
+        level_fields: level_fields.unwrap_or_else(|| items(LEVEL_FIELDS).map(str::to_owned).collect()),
+        enforced_labels: names(Setting::LogsEnforcedLabels),
+        required_labels: names(Setting::LogsRequiredLabels),
+        matchers_min: number(Setting::LogsMatchers),
+        blocked_queries: read_blocked_queries(&text(Setting::LogsBlockedQueries)).unwrap_or_default(),
+        otlp: read_otlp_rules(&text(Setting::LogsOtlpRules)).unwrap_or_default(),
+        stream_retention: Some(text(Setting::LogsStreamRetention))
+            .filter(|json| json != NONE)
+            .map(|json| (json, number(Setting::RetentionLogs))),
+        syslog: read_attribute_rules(&text(Setting::LogsSyslogRules)).unwrap_or_default(),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use trine_protocol::log_policy::{AttributeRule, Place};
+
     use super::*;
-    use crate::meta::{AttributeAction, LimitsSource, SettingsChange, SettingsRows, import_limits};
+    use crate::meta::{LimitsSource, SettingsChange, SettingsRows, import_limits};
 
     const OVERRIDES: &str = r#"
 overrides:
@@ -151,11 +131,16 @@ overrides:
 "#;
 
     #[test]
+    fn the_table_and_the_surfaces_have_the_same_defaults() {
+        assert_eq!(log_policy(&Row::new()), LogPolicy::default());
+    }
+
+    #[test]
     fn lokis_overrides_are_imported_whole() {
         let found = import_limits(OVERRIDES, None).unwrap();
         assert_eq!(found.unused, Vec::<String>::new());
         let rows = SettingsRows::default().with(&SettingsChange::parse_all(None, [], &found.tenants).unwrap());
-        let logs = LogSettings::from(&rows.tenants["a"]);
+        let logs = log_policy(&rows.tenants["a"]);
         assert_eq!(logs.truncation_mark.as_deref(), Some(" [cut]"));
         assert!(!logs.allows_metadata && !logs.rejects_old && !logs.discovers_levels);
         assert_eq!((logs.service_labels.len(), logs.matchers_min), (0, 3));
@@ -171,7 +156,7 @@ overrides:
                 && logs.otlp.severity_is_label
                 && logs.otlp.resource[0].names.matches("host.name")
         );
-        let AttributeRule { action: AttributeAction::Drop, names } = &logs.otlp.record[0] else { panic!("no drop") };
+        let AttributeRule { place: Place::Nowhere, names } = &logs.otlp.record[0] else { panic!("no drop") };
         assert_eq!(["user.id", "the.user.id"].map(|name| names.matches(name)), [true, false]);
         assert_eq!(rows.get(Some("a"), Setting::LogsMetadataBytes), 128 << 10);
         assert_eq!(rows.text(Some("b"), Setting::LogsBlockedQueries), NONE);
