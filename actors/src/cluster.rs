@@ -77,7 +77,7 @@ pub use flush::Flushed;
 pub use maintenance::StandDownError;
 pub use membership::RemoveError;
 pub use operations::{OperationError, OperationView, Share, Wish, WishOptions, reason};
-pub use recovery::{RecoveryError, RecoveryPlan, Survivor};
+pub use recovery::{RecoveryError, RecoveryPlan};
 pub use rules::RuleGroupError;
 use services::Services;
 pub use settings::{SettingsError, TakenChange};

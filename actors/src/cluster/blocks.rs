@@ -16,7 +16,7 @@ use trine_store::shard::{BlockEntry, Compaction, Manifest, ShardView};
 pub use crate::shard::LostBlock;
 pub(super) use lost::GiveUp;
 pub use lost::GiveUpError;
-pub use table::{BlockTable, BlockWindow, ShardBlocks};
+pub use table::{block_table, distinct_blocks};
 
 use super::Cluster;
 use crate::context::NodeContext;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tracing::warn;
+use trine_protocol::admin::{AdminLostShard, AdminSurvivor};
 
 use super::{Cluster, OperationError};
 use crate::balancer::majority::Statuses;
@@ -38,34 +39,23 @@ pub enum RecoveryError {
     NotOpenYet { shard: u32, name: String },
 }
 
-/// The replicas that a shard has left. Times are Unix ms, and 0 if they are not known.
+/// The replicas that a shard has left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryPlan {
-    pub shard: u32,
-    /// The best one first: the shard goes on from it. Without any, the shard begins empty.
-    pub survivors: Vec<Survivor>,
-    /// Names of the nodes whose replicas do not answer.
-    pub lost: Vec<String>,
-    /// Writes that the shard acknowledged from this time on may be missing. All earlier ones are there.
-    pub missing_from_ms: u64,
+    /// The plan as the operator confirms it.
+    pub document: AdminLostShard,
+    /// Without a survivor, the shard begins empty.
+    chosen: Option<ChosenReplica>,
     generation: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Survivor {
-    pub node: u64,
-    pub name: String,
-    pub replica: u64,
-    pub term: u64,
-    pub last_index: u64,
-    pub applied_index: u64,
-    /// Time at which the leader wrote the last entry that the replica has applied.
-    pub last_entry_ms: u64,
-    /// Newest time of a sample, line or span.
-    pub newest_fact_ms: u64,
-    pub bytes: u64,
-    /// Blocks in quarantine.
-    pub blocks_lost: u64,
+/// The survivor from which a shard goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct ChosenReplica {
+    node: u64,
+    replica: u64,
+    /// Log index up to which it has all facts.
+    complete_index: u64,
 }
 
 impl Cluster {
@@ -99,7 +89,7 @@ impl Cluster {
         }
         let mut opening = Vec::new();
         for plan in &plans {
-            opening.push((plan.shard, self.recover(plan.clone()).await?));
+            opening.push((plan.document.shard, self.recover(plan.clone()).await?));
         }
         let deadline = Instant::now() + OPEN_PATIENCE;
         while let Some((shard, node)) = opening.first().copied() {
@@ -117,11 +107,10 @@ impl Cluster {
     async fn recover(&self, mut plan: RecoveryPlan) -> Result<u64, OperationError> {
         let deadline = Instant::now() + REPLAN_PATIENCE;
         loop {
-            let RecoveryPlan { shard, ref survivors, missing_from_ms, generation, .. } = plan;
-            let node = survivors.first().map_or(self.context.node_id(), |best| best.node);
-            // A disk that comes back may have the facts of a block that the survivor has lost.
-            let survivor =
-                survivors.first().map(|best| (best.replica, if best.blocks_lost > 0 { 0 } else { best.applied_index }));
+            let RecoveryPlan { chosen, generation, .. } = plan;
+            let AdminLostShard { shard, missing_from_ms, .. } = plan.document;
+            let node = chosen.map_or(self.context.node_id(), |best| best.node);
+            let survivor = chosen.map(|best| (best.replica, best.complete_index));
             match self
                 .context
                 .meta_command(&Command::RecoverShard(Recovery { shard, generation, node, survivor }))
@@ -137,7 +126,7 @@ impl Cluster {
                     let again = self.plan_recovery(&[shard]).await;
                     if let Some(again) = again.ok().and_then(|mut plans| plans.pop()) {
                         // The operator has confirmed the loss of the first plan, and no greater one.
-                        plan = if again.missing_from_ms >= missing_from_ms { again } else { plan };
+                        plan = if again.document.missing_from_ms >= missing_from_ms { again } else { plan };
                     }
                 }
                 Err(error) => return Err(error.into()),
@@ -180,25 +169,27 @@ fn plan(
         }
         return Err(RecoveryError::Starting { shard, name: meta.name_of(*node) });
     }
-    let survivor = |(node, held): &(u64, &ReplicaStatus)| Survivor {
-        node: *node,
-        name: meta.name_of(*node),
+    // An empty replica waits for a leader to fill it.
+    open.retain(|(_, held)| held.last_index > 0);
+    let survivors = open.iter().enumerate().map(|(place, (node, held))| AdminSurvivor {
+        node: meta.name_of(*node),
         replica: held.replica,
         term: held.term,
         last_index: held.last_index,
-        applied_index: held.applied_index,
         last_entry_ms: held.last_entry_ms,
         newest_fact_ms: held.newest_fact_ms,
         bytes: held.blocks_bytes + held.head_bytes,
-        blocks_lost: held.blocks_lost,
-    };
-    // An empty replica waits for a leader to fill it.
-    let survivors: Vec<Survivor> = open.iter().filter(|(_, held)| held.last_index > 0).map(survivor).collect();
-    Ok(RecoveryPlan {
+        chosen: place == 0,
+    });
+    // A disk that comes back may have the facts of a block that the survivor has lost.
+    let complete = open.first().filter(|(_, best)| best.blocks_lost == 0);
+    let document = AdminLostShard {
         shard,
-        missing_from_ms: survivors.first().filter(|best| best.blocks_lost == 0).map_or(0, |best| best.last_entry_ms),
-        survivors,
+        survivors: survivors.collect(),
         lost: away.iter().map(|(_, node)| meta.name_of(*node)).collect(),
-        generation: record.generation,
-    })
+        missing_from_ms: complete.map_or(0, |(_, best)| best.last_entry_ms),
+    };
+    let complete_index = complete.map_or(0, |(_, best)| best.applied_index);
+    let chosen = open.first().map(|(node, best)| ChosenReplica { node: *node, replica: best.replica, complete_index });
+    Ok(RecoveryPlan { document, chosen, generation: record.generation })
 }

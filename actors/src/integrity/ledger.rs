@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use trine_store::model::Signal;
 use trine_store::shard::{Books, Ledger};
 
-pub use compare::{Imbalance, imbalances};
+pub use compare::imbalances;
 pub use intake::Intake;
 pub use summary::{Answers, ByTenant, FactSums, Recounted, Summary, Verdict};
 

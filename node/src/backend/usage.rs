@@ -1,7 +1,7 @@
 //! The notes and blocks of all nodes, for the usage report.
 use async_trait::async_trait;
 use trine_actors::UsageNotes;
-use trine_actors::blocks::{BlockTable, signal_of};
+use trine_actors::blocks::{distinct_blocks, signal_of};
 use trine_actors::meta::Setting;
 use trine_actors::rpc::proto::BlockRecord;
 use trine_api::Api;
@@ -40,14 +40,7 @@ impl Usage for ClusterBackend {
     }
 
     async fn block_shares(&self, tenant: &str) -> Vec<BlockShare> {
-        let table = BlockTable::new(self.cluster.blocks(Some(tenant)).await, &[]);
-        table
-            .shards
-            .iter()
-            .flat_map(|shard| &shard.windows)
-            .flat_map(|window| &window.blocks)
-            .filter_map(share)
-            .collect()
+        distinct_blocks(self.cluster.blocks(Some(tenant)).await).iter().filter_map(share).collect()
     }
 }
 

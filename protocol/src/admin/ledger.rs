@@ -1,5 +1,7 @@
 //! Documents of `/admin/v1/ledger`. A fact is a sample of any kind, a log entry, or a span. Only a limited number of tenants
 //! have rows of their own; an empty tenant stands for all others.
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -212,6 +214,16 @@ pub struct AdminImbalance {
     pub books: u64,
     /// Figure of the recount, or of the other side of the rule.
     pub counted: u64,
+}
+
+impl fmt::Display for AdminImbalance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { shard, node, tenant, signal, rule, books, counted } = self;
+        if let Some(shard) = shard {
+            write!(f, "shard {shard} on ")?;
+        }
+        write!(f, "{node}, {signal} of tenant {tenant}: {rule}: {books} in the ledger, {counted} counted")
+    }
 }
 
 /// Facts of one tenant and signal in a recount.

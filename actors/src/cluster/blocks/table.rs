@@ -1,6 +1,7 @@
 //! The blocks of a cluster as a table: by shard, signal, window of time, and level of compaction.
 use std::collections::BTreeMap;
 
+use trine_protocol::admin::{AdminBlock, AdminBlockWindow, AdminBlocks, AdminCompaction, AdminShardBlocks};
 use trine_store::model::Signal;
 
 use super::{ReplicaBlocks, signal_of};
@@ -14,82 +15,69 @@ const SEALED: u32 = 1;
 /// Level of a block that was merged before its window was over.
 const EARLY: u32 = 2;
 
-/// Blocks of all shards.
-#[derive(Clone, Debug, Default)]
-pub struct BlockTable {
-    /// By number, without silent ones.
-    pub shards: Vec<ShardBlocks>,
-    /// Shards of which no replica answers.
-    pub silent_shards: Vec<u32>,
+/// The replies of one shard's replicas, each with the name of its node.
+type Replies = Vec<(String, ListBlocksReply)>;
+
+/// Makes the table of the replicas' replies, without `room`. `windows_ms` are the lengths of windows in the settings, rising.
+pub fn block_table(replicas: Vec<ReplicaBlocks>, windows_ms: &[u64]) -> AdminBlocks {
+    let mut table = AdminBlocks::default();
+    for (shard, replies) in by_shard(replicas) {
+        let Some((node, reply)) = best(&replies) else {
+            table.silent_shards.push(shard);
+            continue;
+        };
+        let pending =
+            replies.iter().flat_map(|(node, reply)| reply.pending.iter().map(move |noted| compaction(node, *noted)));
+        table.shards.push(AdminShardBlocks {
+            shard,
+            node: node.clone(),
+            position: reply.position,
+            tombstones: reply.tombstones,
+            windows: windows(&reply.blocks, windows_ms),
+            compactions: pending.collect(),
+        });
+    }
+    table
 }
 
-/// Blocks of one shard as one of its replicas has them: the leader, if it answers, or else the replica that is furthest.
-#[derive(Clone, Debug)]
-pub struct ShardBlocks {
-    pub shard: u32,
-    /// Name of the replica's node.
-    pub node: String,
-    /// Log index up to which the blocks go.
-    pub position: u64,
-    /// Deletions that are not carried out in all blocks yet.
-    pub tombstones: u64,
-    /// By signal, start and level.
-    pub windows: Vec<BlockWindow>,
-    /// Compactions that replicas have noted and not carried out, each with the name of its node.
-    pub compactions: Vec<(String, NotedCompaction)>,
+/// Returns the blocks of one replica of each shard. Their times are in ms, whatever their signal.
+pub fn distinct_blocks(replicas: Vec<ReplicaBlocks>) -> Vec<BlockRecord> {
+    let shards = by_shard(replicas);
+    shards.values().filter_map(|replies| best(replies)).flat_map(|(_, reply)| &reply.blocks).map(in_ms).collect()
 }
 
-/// Blocks of one signal and level in one window of time. A block belongs to the window of its newest fact.
-#[derive(Clone, Debug, Default)]
-pub struct BlockWindow {
-    /// Number of the signal.
-    pub signal: u32,
-    /// 1: sealed; 2: merged before its window was over; 3 and more: merged for the windows of the settings, shortest first.
-    pub level: u32,
-    pub start_unix_ms: i64,
-    pub length_ms: u64,
-    /// Time of the oldest fact.
-    pub min_unix_ms: i64,
-    /// Time of the newest fact.
-    pub max_unix_ms: i64,
-    /// Samples, lines or spans.
-    pub rows: u64,
-    pub bytes: u64,
-    /// Deletions that these blocks may still have samples of.
-    pub tombstones: u64,
-    /// Blocks that are damaged or missing, and not healed yet.
-    pub damaged: u64,
-    /// Blocks whose times are in ms, whatever their signal.
-    pub blocks: Vec<BlockRecord>,
+fn by_shard(replicas: Vec<ReplicaBlocks>) -> BTreeMap<u32, Replies> {
+    let mut shards = BTreeMap::<u32, Replies>::new();
+    for ReplicaBlocks { shard, node, blocks } in replicas {
+        shards.entry(shard).or_default().extend(blocks.ok().map(|reply| (node, reply)));
+    }
+    shards
 }
 
-impl BlockTable {
-    /// Makes the table of what replicas say. `windows_ms` are the lengths of windows in the settings, rising.
-    pub fn new(replicas: Vec<ReplicaBlocks>, windows_ms: &[u64]) -> Self {
-        let mut shards: BTreeMap<u32, Vec<(String, Option<ListBlocksReply>)>> = BTreeMap::new();
-        for ReplicaBlocks { shard, node, blocks } in replicas {
-            shards.entry(shard).or_default().push((node, blocks.ok()));
-        }
-        let mut table = Self::default();
-        for (shard, replicas) in shards {
-            let answered = || replicas.iter().filter_map(|(node, reply)| Some((node, reply.as_ref()?)));
-            let Some((node, reply)) = answered().max_by_key(|(_, reply)| (reply.leads, reply.position)) else {
-                table.silent_shards.push(shard);
-                continue;
-            };
-            let noted = |(node, reply): (&String, &ListBlocksReply)| {
-                reply.pending.iter().map(|compaction| (node.clone(), *compaction)).collect::<Vec<_>>()
-            };
-            table.shards.push(ShardBlocks {
-                shard,
-                node: node.clone(),
-                position: reply.position,
-                tombstones: reply.tombstones,
-                windows: windows(&reply.blocks, windows_ms),
-                compactions: answered().flat_map(noted).collect(),
-            });
-        }
-        table
+/// The leader, if it answers, or else the replica that is furthest.
+fn best(replies: &[(String, ListBlocksReply)]) -> Option<&(String, ListBlocksReply)> {
+    replies.iter().max_by_key(|(_, reply)| (reply.leads, reply.position))
+}
+
+fn in_ms(record: &BlockRecord) -> BlockRecord {
+    let units_per_ms = if signal_of(record.signal) == Some(Signal::Metrics) { 1 } else { NS_PER_MS };
+    let ms = |time: i64| time.div_euclid(units_per_ms);
+    BlockRecord { min_time: ms(record.min_time), max_time: ms(record.max_time), ..record.clone() }
+}
+
+fn signal_name(signal: u32) -> String {
+    signal_of(signal).map_or("unknown", Signal::as_str).to_owned()
+}
+
+fn compaction(node: &str, noted: NotedCompaction) -> AdminCompaction {
+    let NotedCompaction { index, signal, window_ms, inputs, ready } = noted;
+    AdminCompaction {
+        node: node.to_owned(),
+        index,
+        signal: signal_name(signal),
+        length_s: window_ms / 1000,
+        inputs,
+        ready,
     }
 }
 
@@ -105,24 +93,20 @@ fn level(window_ms: u64, windows_ms: &[u64]) -> (u32, u64) {
     }
 }
 
-fn windows(records: &[BlockRecord], windows_ms: &[u64]) -> Vec<BlockWindow> {
-    let mut windows: BTreeMap<(u32, i64, u32), BlockWindow> = BTreeMap::new();
-    for record in records {
-        let ms = |time: i64| {
-            if signal_of(record.signal) == Some(Signal::Metrics) { time } else { time.div_euclid(NS_PER_MS) }
-        };
-        let block = BlockRecord { min_time: ms(record.min_time), max_time: ms(record.max_time), ..record.clone() };
+fn windows(records: &[BlockRecord], windows_ms: &[u64]) -> Vec<AdminBlockWindow> {
+    let mut windows: BTreeMap<(u32, i64, u32), AdminBlockWindow> = BTreeMap::new();
+    for block in records.iter().map(in_ms) {
         let (level, length_ms) = level(block.window_ms, windows_ms);
         let length = i64::try_from(length_ms).unwrap_or(i64::MAX);
         let start_unix_ms = block.max_time.div_euclid(length).saturating_mul(length);
-        let window = windows.entry((block.signal, start_unix_ms, level)).or_insert_with(|| BlockWindow {
-            signal: block.signal,
+        let window = windows.entry((block.signal, start_unix_ms, level)).or_insert_with(|| AdminBlockWindow {
+            signal: signal_name(block.signal),
             level,
             start_unix_ms,
-            length_ms,
+            length_s: length_ms / 1000,
             min_unix_ms: i64::MAX,
             max_unix_ms: i64::MIN,
-            ..BlockWindow::default()
+            ..AdminBlockWindow::default()
         });
         window.rows += block.facts;
         window.bytes += block.bytes;
@@ -130,9 +114,28 @@ fn windows(records: &[BlockRecord], windows_ms: &[u64]) -> Vec<BlockWindow> {
         window.max_unix_ms = window.max_unix_ms.max(block.max_time);
         window.tombstones = window.tombstones.max(block.tombstones);
         window.damaged += u64::from(block.damaged);
-        window.blocks.push(block);
+        window.blocks_count += 1;
+        window.blocks.push(document(block));
     }
     windows.into_values().collect()
+}
+
+fn document(record: BlockRecord) -> AdminBlock {
+    AdminBlock {
+        file: record.file,
+        bytes: record.bytes,
+        rows: record.facts,
+        series: record.series,
+        min_unix_ms: record.min_time,
+        max_unix_ms: record.max_time,
+        digest: hex(&record.digest),
+        made_at: record.made_at,
+    }
+}
+
+/// Writes a little-endian number in hex.
+fn hex(digest: &[u8]) -> String {
+    digest.iter().rev().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
@@ -165,11 +168,13 @@ mod tests {
         let found: Vec<_> = windows(&records, &WINDOWS_MS)
             .iter()
             .map(|w| {
-                let hours = w.length_ms / HOUR_MS as u64;
-                (w.signal, w.level, w.start_unix_ms / HOUR_MS, hours, w.blocks.len() as u64, w.rows)
+                let hours = w.length_s / 3600;
+                (w.signal.clone(), w.level, w.start_unix_ms / HOUR_MS, hours, w.blocks_count, w.rows)
             })
             .collect();
-        let row = |signal: Signal, level, hour, hours, count| (signal as u32, level, hour, hours, count, 3 * count);
+        let row = |signal: Signal, level, hour, hours, count| {
+            (signal.as_str().to_owned(), level, hour, hours, count, 3 * count)
+        };
         assert_eq!(
             found,
             [
@@ -182,9 +187,10 @@ mod tests {
         );
         let window = &windows(&records[1..2], &[])[0];
         assert_eq!(
-            (window.min_unix_ms, window.max_unix_ms, window.length_ms),
-            (26 * HOUR_MS - 4, 26 * HOUR_MS + 1, WINDOW_MS)
+            (window.min_unix_ms, window.max_unix_ms, window.length_s),
+            (26 * HOUR_MS - 4, 26 * HOUR_MS + 1, WINDOW_MS / 1000)
         );
+        assert!(window.blocks[0].digest.starts_with("ab00"), "the highest byte comes first: {window:?}");
     }
 
     #[test]
@@ -193,7 +199,7 @@ mod tests {
             NotedCompaction { index: 7, signal: Signal::Logs as u32, window_ms: 7_200_000, ..Default::default() };
         let reply = |leads, position| ListBlocksReply { leads, position, pending: vec![noted], ..Default::default() };
         let of = |shard, node: &str, blocks| ReplicaBlocks { shard, node: node.into(), blocks };
-        let table = BlockTable::new(
+        let table = block_table(
             vec![
                 of(0, "a", Ok(reply(false, 9))),
                 of(0, "b", Ok(reply(true, 5))),
@@ -206,6 +212,6 @@ mod tests {
         );
         let shown: Vec<_> = table.shards.iter().map(|s| (s.shard, &*s.node, s.compactions.len())).collect();
         assert_eq!((shown, table.silent_shards), (vec![(0, "b", 2), (2, "b", 2)], vec![1]));
-        assert_eq!(table.shards[0].compactions[0].1.window_ms, 7_200_000);
+        assert_eq!(table.shards[0].compactions[0].length_s, 7200);
     }
 }

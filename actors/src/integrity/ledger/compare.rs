@@ -1,36 +1,11 @@
 //! Whether the books balance: each replica's with what was counted there, and those of the replicas with each other.
 use std::collections::BTreeMap;
-use std::fmt;
 
+use trine_protocol::admin::AdminImbalance;
 use trine_store::model::Signal;
 use trine_store::shard::Books;
 
 use crate::rpc::proto::{BooksRow, Recount, RecountRow, Verification};
-
-/// Two figures that should be the same.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Imbalance {
-    /// `None` for facts that clients sent to the node.
-    pub shard: Option<u32>,
-    /// Name of the node whose replica it is.
-    pub node: String,
-    pub tenant: String,
-    pub signal: &'static str,
-    /// What the figures are.
-    pub rule: &'static str,
-    pub books: u64,
-    pub counted: u64,
-}
-
-impl fmt::Display for Imbalance {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { shard, node, tenant, signal, rule, books, counted } = self;
-        if let Some(shard) = shard {
-            write!(f, "shard {shard} on ")?;
-        }
-        write!(f, "{node}, {signal} of tenant {tenant}: {rule}: {books} in the ledger, {counted} counted")
-    }
-}
 
 const SEALED: &str = "facts in blocks";
 const APPLIED: &str = "applied = readable + shadowed + expired + deleted";
@@ -40,7 +15,7 @@ const REPLICAS_DEDUPLICATED: &str = "deduplicated on another replica at the same
 const REPLICAS_READABLE: &str = "readable on another replica at the same position";
 
 /// Every imbalance of a cluster's verification: within each node's replicas and between them.
-pub fn imbalances<'v>(nodes: impl IntoIterator<Item = (&'v str, &'v Verification)>) -> Vec<Imbalance> {
+pub fn imbalances<'v>(nodes: impl IntoIterator<Item = (&'v str, &'v Verification)>) -> Vec<AdminImbalance> {
     let (mut all, mut by_shard) = (Vec::new(), BTreeMap::<u32, Vec<(&str, &Recount)>>::new());
     for (node, verification) in nodes {
         all.extend(imbalances_of(node, verification));
@@ -59,7 +34,7 @@ pub fn imbalances<'v>(nodes: impl IntoIterator<Item = (&'v str, &'v Verification
 }
 
 /// The imbalances within the replicas of one node.
-pub(super) fn imbalances_of(node: &str, verification: &Verification) -> Vec<Imbalance> {
+pub(super) fn imbalances_of(node: &str, verification: &Verification) -> Vec<AdminImbalance> {
     verification.recounts.iter().flat_map(|recount| within(node, recount)).collect()
 }
 
@@ -68,13 +43,13 @@ pub(super) fn signal_name(number: u32) -> &'static str {
     u8::try_from(number).ok().and_then(Signal::from_u8).map_or("unknown", Signal::as_str)
 }
 
-fn within(node: &str, recount: &Recount) -> Vec<Imbalance> {
+fn within(node: &str, recount: &Recount) -> Vec<AdminImbalance> {
     let mut found = Vec::new();
-    let mut check = |row: &BooksRow, rule, books, counted| {
+    let mut check = |row: &BooksRow, rule: &str, books, counted| {
         if books != counted {
             let (shard, node) = (Some(recount.shard), node.to_owned());
-            let (tenant, signal) = (row.tenant.clone(), signal_name(row.signal));
-            found.push(Imbalance { shard, node, tenant, signal, rule, books, counted });
+            let (tenant, signal) = (row.tenant.clone(), signal_name(row.signal).to_owned());
+            found.push(AdminImbalance { shard, node, tenant, signal, rule: rule.to_owned(), books, counted });
         }
     };
     for row in &recount.rows {
@@ -93,15 +68,15 @@ fn within(node: &str, recount: &Recount) -> Vec<Imbalance> {
 
 /// Compares two replicas of a shard where they are at the same position, and what their manifests say where those are. Books
 /// that begin elsewhere are not comparable.
-fn between(first: &Recount, node: &str, second: &Recount, found: &mut Vec<Imbalance>) {
+fn between(first: &Recount, node: &str, second: &Recount, found: &mut Vec<AdminImbalance>) {
     if first.since != second.since {
         return;
     }
-    let mut check = |tenant: &str, row: &BooksRow, rule, expected, counted| {
+    let mut check = |tenant: &str, row: &BooksRow, rule: &str, expected, counted| {
         if expected != counted {
             let (shard, node) = (Some(second.shard), node.to_owned());
-            let (tenant, signal) = (tenant.to_owned(), signal_name(row.signal));
-            found.push(Imbalance { shard, node, tenant, signal, rule, books: expected, counted });
+            let (tenant, signal) = (tenant.to_owned(), signal_name(row.signal).to_owned());
+            found.push(AdminImbalance { shard, node, tenant, signal, rule: rule.to_owned(), books: expected, counted });
         }
     };
     let mut compare = |first: &[&BooksRow], second: &[&BooksRow]| {
@@ -125,7 +100,7 @@ fn between(first: &Recount, node: &str, second: &Recount, found: &mut Vec<Imbala
     }
 }
 
-fn readable(first: &Recount, node: &str, second: &Recount, found: &mut Vec<Imbalance>) {
+fn readable(first: &Recount, node: &str, second: &Recount, found: &mut Vec<AdminImbalance>) {
     // Older releases count what has expired or was deleted as readable until it is compacted away, which replicas do by
     // themselves.
     let by_key = |r: &Recount| -> BTreeMap<(String, u32), (u64, u64)> {
@@ -138,8 +113,8 @@ fn readable(first: &Recount, node: &str, second: &Recount, found: &mut Vec<Imbal
         let ((books, gone), (counted, gone_there)) = (of(&a), of(&b));
         if books != counted && gone == gone_there {
             let (shard, node, tenant) = (Some(second.shard), node.to_owned(), key.0.clone());
-            let (signal, rule) = (signal_name(key.1), REPLICAS_READABLE);
-            found.push(Imbalance { shard, node, tenant, signal, rule, books, counted });
+            let (signal, rule) = (signal_name(key.1).to_owned(), REPLICAS_READABLE.to_owned());
+            found.push(AdminImbalance { shard, node, tenant, signal, rule, books, counted });
         }
     }
 }
@@ -177,7 +152,9 @@ mod tests {
 
     fn rules(nodes: &[&Verification]) -> Vec<(&'static str, u64, u64)> {
         let named = nodes.iter().zip(["n1", "n2"]).map(|(v, name)| (name, *v));
-        imbalances(named).into_iter().map(|i| (i.rule, i.books, i.counted)).collect()
+        let all = [SEALED, APPLIED, MANIFEST, REPLICAS_APPLIED, REPLICAS_DEDUPLICATED, REPLICAS_READABLE];
+        let known = |rule: &str| all.into_iter().find(|known| *known == rule).unwrap();
+        imbalances(named).into_iter().map(|i| (known(&i.rule), i.books, i.counted)).collect()
     }
 
     #[test]

@@ -4,9 +4,10 @@
 //! the replica that is furthest counts.
 use std::collections::BTreeMap;
 
+use trine_protocol::admin::AdminImbalance;
 use trine_store::shard::Books;
 
-use super::compare::{Imbalance, imbalances, signal_name};
+use super::compare::{imbalances, signal_name};
 use crate::error::PeerError;
 use crate::rpc::proto::{IntakeRow, LedgerReply, Recount, Rejected, ReplicaBooks, Verification};
 
@@ -119,7 +120,7 @@ fn sums(nodes: &Answers, replicas: &[(String, ReplicaBooks)]) -> (ByTenant<FactS
 pub struct Verdict {
     /// `None` while a node counts, has not counted since its start, does not answer, or could not count a replica.
     pub balanced: Option<bool>,
-    pub imbalances: Vec<Imbalance>,
+    pub imbalances: Vec<AdminImbalance>,
     pub facts: ByTenant<Recounted>,
     /// Answer of each node, by name.
     pub nodes: Answers,
@@ -223,15 +224,15 @@ fn recounted(recounts: &[&Recount]) -> ByTenant<Recounted> {
     rows
 }
 
-fn unbalanced_intake(node: &str, row: &IntakeRow) -> Option<Imbalance> {
+fn unbalanced_intake(node: &str, row: &IntakeRow) -> Option<AdminImbalance> {
     let left_out: u64 = row.rejected.iter().chain(&row.dropped).map(|r| r.facts).sum();
     let counted = row.acknowledged + left_out + row.unclear + row.in_flight;
-    (counted != row.received).then(|| Imbalance {
+    (counted != row.received).then(|| AdminImbalance {
         shard: None,
         node: node.to_owned(),
         tenant: row.tenant.clone(),
-        signal: signal_name(row.signal),
-        rule: RECEIVED,
+        signal: signal_name(row.signal).to_owned(),
+        rule: RECEIVED.to_owned(),
         books: row.received,
         counted,
     })

@@ -1,12 +1,12 @@
 //! `/admin/v1/ledger`: the accounts of all nodes in the words of the admin API.
 use async_trait::async_trait;
 use trine_actors::PeerError;
-use trine_actors::integrity::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict, Verify};
+use trine_actors::integrity::ledger::{FactSums, Recounted, Summary, Verdict, Verify};
 use trine_actors::rpc::proto::{BooksRow, IntakeRow, LedgerReply, Rejected, ReplicaBooks};
 use trine_api::backend::Accounts;
 use trine_protocol::admin::{
-    AdminBooks, AdminBooksRow, AdminDropped, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow,
-    AdminRejected, AdminVerification, AdminVerificationNode, AdminVerifiedRow,
+    AdminBooks, AdminBooksRow, AdminDropped, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow, AdminRejected,
+    AdminVerification, AdminVerificationNode, AdminVerifiedRow,
 };
 use trine_store::model::Signal;
 use trine_store::shard::Books;
@@ -46,7 +46,7 @@ fn verification(verdict: Verdict, shards_without_leader: Vec<u32>) -> AdminVerif
     AdminVerification {
         balanced: verdict.balanced,
         nodes: verdict.nodes.into_iter().map(|(node, answer)| progress(node, answer)).collect(),
-        imbalances: verdict.imbalances.into_iter().map(imbalance).collect(),
+        imbalances: verdict.imbalances,
         facts: verdict.facts.into_iter().map(|((tenant, signal), row)| verified(tenant, signal, row)).collect(),
         shards_without_leader,
     }
@@ -160,12 +160,6 @@ fn verified(tenant: String, signal: &str, row: Recounted) -> AdminVerifiedRow {
         readable,
         shadowed,
     }
-}
-
-fn imbalance(found: Imbalance) -> AdminImbalance {
-    let Imbalance { shard, node, tenant, signal, rule, books, counted } = found;
-    let (signal, rule) = (signal.to_owned(), rule.to_owned());
-    AdminImbalance { shard, node, tenant, signal, rule, books, counted }
 }
 
 fn progress(node: String, answer: Result<LedgerReply, PeerError>) -> AdminVerificationNode {

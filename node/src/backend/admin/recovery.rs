@@ -1,10 +1,10 @@
 //! Shards without a majority, in the words of the admin API.
 use async_trait::async_trait;
 use trine_actors::Cluster;
-use trine_actors::cluster::{RecoveryError, RecoveryPlan, Survivor};
+use trine_actors::cluster::{RecoveryError, RecoveryPlan};
 use trine_api::admin::recovery::RecoveryAdmin;
 use trine_api::backend::NotChanged;
-use trine_protocol::admin::{AdminKeptReplica, AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
+use trine_protocol::admin::{AdminKeptReplica, AdminRecovery, RecoveryRequest};
 
 use super::operations;
 use crate::backend::ClusterBackend;
@@ -42,18 +42,7 @@ fn document(cluster: &Cluster, plans: Vec<RecoveryPlan>) -> AdminRecovery {
     });
     AdminRecovery {
         cluster: meta.cluster.clone(),
-        shards: plans.into_iter().map(shard).collect(),
+        shards: plans.into_iter().map(|plan| plan.document).collect(),
         kept_aside: kept.collect(),
     }
-}
-
-fn shard(plan: RecoveryPlan) -> AdminLostShard {
-    let RecoveryPlan { shard, survivors, lost, missing_from_ms, .. } = plan;
-    let survivors = survivors.into_iter().enumerate().map(|(place, held)| survivor(held, place == 0)).collect();
-    AdminLostShard { shard, survivors, lost, missing_from_ms }
-}
-
-fn survivor(survivor: Survivor, chosen: bool) -> AdminSurvivor {
-    let Survivor { name, replica, term, last_index, last_entry_ms, newest_fact_ms, bytes, .. } = survivor;
-    AdminSurvivor { node: name, replica, term, last_index, last_entry_ms, newest_fact_ms, bytes, chosen }
 }
