@@ -25,7 +25,7 @@ use trine_store::shard::{BlockEntry, MERGES_DIR, Offer};
 
 pub(crate) use self::resume::take_over_objects;
 pub use self::status::NodeTier;
-pub(crate) use self::steps::{fuzz_step, give_up_at, status_of};
+pub(crate) use self::steps::{fuzz_step, status_of};
 use crate::backup::{BackupError, Directory, Meter};
 use crate::backup_jobs::{admit, blocking, claim_tier};
 use crate::context::NodeContext;
