@@ -15,12 +15,10 @@ mod restore;
 mod steps;
 mod verify;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 pub(crate) use admission::{admit, take_over};
 pub(crate) use archiver::Archiver;
@@ -30,72 +28,95 @@ pub(crate) use steps::answer_step;
 
 use crate::backup::BackupError;
 use crate::context::NodeContext;
-use crate::error::chain;
-use crate::meta::{Command, MetaState, NewOperation, OperationState, Outcome, TaskKind};
+use crate::host::level::Level;
+use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Situation, Worker};
+use crate::meta::{Command, NewOperation, OperationState, Outcome, TaskKind};
 
+/// Interval between two looks at the schedules. A longer sleep would miss a correction of the clocks.
 const TICK: Duration = Duration::from_millis(500);
 
-/// Runs on every node until it is aborted, and works where the metadata's leader is.
-pub(crate) async fn run(context: Arc<NodeContext>) {
-    let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
-    let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::new());
-    loop {
-        let meta = metadata.borrow_and_update().clone();
-        let leads = context.meta.get().is_some_and(|meta| meta.group.leads());
-        let is_wanted =
-            |id: &str| leads && meta.balance.find(id).is_some_and(|open| open.state == OperationState::Running);
-        while tasks.try_join_next().is_some() {}
-        running.retain(|id: &String, task: &mut tokio::task::AbortHandle| {
-            if !is_wanted(id) {
-                task.abort();
-            }
-            !task.is_finished()
-        });
-        for (id, kind) in meta
-            .open_tasks()
-            .filter(|(id, kind)| is_wanted(id) && !matches!(kind, TaskKind::Split { .. } | TaskKind::Keep { .. }))
-        {
-            let start = || tasks.spawn(carry_out(context.clone(), id.to_owned(), kind.clone()));
-            running.entry(id.to_owned()).or_insert_with(start);
-        }
-        if leads {
-            begin_scheduled(&context, &meta).await;
-        }
-        drop(tokio::time::timeout(TICK, metadata.changed()).await);
-    }
+const OPERATIONS: JobSpec = JobSpec {
+    name: "backup_operations",
+    owner: Owner::MetadataLeader,
+    level: Level::SECOND,
+    in_restore: InRestore::Runs,
+};
+const SCHEDULE: JobSpec = JobSpec {
+    name: "backup_schedule",
+    owner: Owner::MetadataLeader,
+    level: Level::SECOND,
+    in_restore: InRestore::WaitsForData,
+};
+
+pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, archiver: &Arc<Archiver>) {
+    let own = context.clone();
+    jobs.each_with(OPERATIONS, running, move |id| Driver { context: own.clone(), id, outcome: None });
+    let own = context.clone();
+    jobs.each(
+        SCHEDULE,
+        |now| Vec::from_iter(now.meta.backups.plan.iter().any(|plan| plan.every_ms > 0).then_some(())),
+        move |()| begin_scheduled(own.clone()),
+    );
+    let archiver = archiver.clone();
+    jobs.supervise(JobSpec { name: "archive", owner: Owner::EveryNode, ..OPERATIONS }, move || archiver.clone().run());
 }
 
-async fn begin_scheduled(context: &NodeContext, meta: &MetaState) {
-    let is_busy = meta.open_tasks().any(|(_, kind)| matches!(kind, TaskKind::Backup { .. } | TaskKind::Restore { .. }));
+/// The ids of the operations that need a driver.
+fn running(now: &Situation) -> Vec<String> {
+    let is_running = |id: &str| now.meta.balance.find(id).is_some_and(|open| open.state == OperationState::Running);
+    now.meta
+        .open_tasks()
+        .filter(|(id, kind)| is_running(id) && !matches!(kind, TaskKind::Split { .. } | TaskKind::Keep { .. }))
+        .map(|(id, _)| id.to_owned())
+        .collect()
+}
+
+async fn begin_scheduled(context: Arc<NodeContext>) -> Result<Next, Failure> {
+    let meta = context.meta();
     let now_ms = context.stamp_ms();
-    let Some(to) = meta.due_backup(now_ms).filter(|_| !is_busy) else { return };
-    let kind = TaskKind::Backup { to: to.to_owned(), every_ms: None, keep_ms: None };
-    let start = Command::StartOperation(NewOperation::automatic(kind.into(), now_ms));
-    if let Err(error) = context.meta_command(&start).await {
-        debug!(error = chain(&error), "the scheduled backup has not begun, trying again");
+    if let Some(to) = meta.due_backup(now_ms).filter(|_| !meta.is_backing_up()) {
+        let kind = TaskKind::Backup { to: to.to_owned(), every_ms: None, keep_ms: None };
+        context.meta_command(&Command::StartOperation(NewOperation::automatic(kind.into(), now_ms))).await?;
+    }
+    Ok(Next::After(TICK))
+}
+
+/// Does an operation, and writes its outcome into the metadata.
+struct Driver {
+    context: Arc<NodeContext>,
+    id: String,
+    /// The outcome until the metadata has it, so that a failed commit does not repeat the work.
+    outcome: Option<Outcome>,
+}
+
+impl Worker for Driver {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        if self.outcome.is_none() {
+            self.outcome = carry_out(&self.context, &self.id).await;
+        }
+        if let Some(outcome) = self.outcome.clone() {
+            let end = Command::EndTask { id: self.id.clone(), at_ms: self.context.stamp_ms(), outcome };
+            self.context.meta_command(&end).await?;
+        }
+        Ok(Next::Never)
     }
 }
 
-/// Does a task, and writes its outcome into the metadata.
-async fn carry_out(context: Arc<NodeContext>, id: String, kind: TaskKind) {
+/// Returns `None` if the operation has ended meanwhile.
+async fn carry_out(context: &Arc<NodeContext>, id: &str) -> Option<Outcome> {
+    let kind = context.meta().open_tasks().find(|(open, _)| *open == id)?.1.clone();
     let done = match &kind {
-        TaskKind::Backup { to, .. } => backup::make(&context, &id, to).await,
-        TaskKind::Verify { from, backup } => verify::on_request(&context, &id, from, backup.clone()).await,
-        TaskKind::Restore { from, backup, .. } => Ok(restore::watch(&context, &id, (from, backup)).await),
-        TaskKind::Split { .. } | TaskKind::Keep { .. } => return,
+        TaskKind::Backup { to, .. } => backup::make(context, id, to).await,
+        TaskKind::Verify { from, backup } => verify::on_request(context, id, from, backup.clone()).await,
+        TaskKind::Restore { from, backup, .. } => Ok(restore::watch(context, id, (from, backup)).await),
+        TaskKind::Split { .. } | TaskKind::Keep { .. } => return None,
     };
     let outcome = done.unwrap_or_else(|error| Outcome { problems: vec![error.to_string()], ..Outcome::default() });
     match &outcome.problems[..] {
         [] => info!(id, kind = kind.word(), bytes = outcome.bytes, "an operation is done"),
         problems => warn!(id, kind = kind.word(), ?problems, "an operation has failed"),
     }
-    let end = Command::EndTask { id: id.clone(), at_ms: context.stamp_ms(), outcome };
-    while let Err(error) = context.meta_command(&end).await {
-        debug!(id, error = chain(&error), "the end of an operation is not in the metadata yet, trying again");
-        tokio::time::sleep(TICK).await;
-    }
-    // This task is aborted once the metadata here has the end. Until then, it must not begin again.
-    std::future::pending::<()>().await;
+    Some(outcome)
 }
 
 /// Does work on the backup directory. That may be slow or hang, so it never uses the pool of the shards.
