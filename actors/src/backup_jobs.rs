@@ -57,8 +57,7 @@ pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, archiver: &Arc<Arch
         |now| Vec::from_iter(now.meta.backups.plan.iter().any(|plan| plan.every_ms > 0).then_some(())),
         move |()| begin_scheduled(own.clone()),
     );
-    let archiver = archiver.clone();
-    jobs.supervise(JobSpec { name: "archive", owner: Owner::EveryNode, ..OPERATIONS }, move || archiver.clone().run());
+    archiver.start(jobs);
 }
 
 /// The ids of the operations that need a driver.

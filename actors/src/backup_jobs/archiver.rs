@@ -17,17 +17,17 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use tracing::warn;
 use trine_raft::{Payload, ReplicaId, read_log};
 use trine_store::entry::encode_raise;
 use trine_store::shard::ArchivedLog;
 use trine_store::slots::{PastSplit, Share};
 
 use super::{admit, blocking};
-use crate::backup::{BackupError, Directory, NodeTails, Tail, TailSplit, Verified};
+use crate::backup::{BackupError, BackupHealth, Directory, NodeTails, Tail, TailSplit};
 use crate::context::NodeContext;
 use crate::host::device::WalDevice;
 use crate::host::level::Level;
+use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Worker};
 use crate::meta::{Export, MetaState, encode_export};
 use crate::shard::ShardHandle;
 
@@ -44,7 +44,9 @@ const BUCKET_PAUSE: Duration = Duration::from_secs(5);
 const ENTRY_PATIENCE: Duration = Duration::from_secs(2);
 /// Interval at which the result of the verifications is read. The end of an operation has it read at once.
 const VERIFIED_EVERY: Duration = Duration::from_secs(60);
-const WARN_EVERY: Duration = Duration::from_secs(60);
+
+const ARCHIVE: JobSpec =
+    JobSpec { name: "archive", owner: Owner::EveryNode, level: Level::SECOND, in_restore: InRestore::WaitsForData };
 
 /// The place of one replica in a shard's archive.
 #[derive(Debug)]
@@ -68,60 +70,20 @@ impl Archiver {
         Self { context, places: Mutex::default() }
     }
 
-    /// Runs until it is aborted.
-    pub(crate) async fn run(self: Arc<Self>) {
-        let (mut tables, mut warned) = (None, None::<Instant>);
-        let (mut tails_at, mut seen) = (Instant::now(), (None, Instant::now()));
-        loop {
-            tokio::time::sleep(TICK).await;
-            let meta = self.context.meta();
-            let news = Some((meta.backups.plan.clone(), meta.balance.past.last().map(|last| last.id.clone())));
-            if seen.0 != news || seen.1.elapsed() >= VERIFIED_EVERY {
-                seen = (news, Instant::now());
-                self.read_verified(&meta).await;
-            }
-            // The replicas of the empty cluster are still open when a restore begins.
-            let to = meta.backups.archive(self.context.stamp_ms()).filter(|_| meta.open_restore().is_none());
-            let Some(directory) = to.map(|to| self.context.directory(to)) else {
-                self.context.work().backups.has_archive_failed = false;
-                continue;
-            };
-            let store = directory.as_ref().ok().and_then(Directory::bucket).map(|bucket| bucket.client().clone());
-            let interval =
-                store.as_ref().map_or(TAIL_EVERY, |store| Duration::from_secs(store.config().archive_interval_s));
-            let are_tails_due =
-                tails_at.elapsed() >= interval || (store.is_some() && self.context.work().backups.has_archive_failed);
-            if are_tails_due {
-                tails_at = Instant::now();
-            }
-            let done = async {
-                let directory = directory?.in_history(meta.writers.history);
-                self.round(&directory, &mut tables).await?;
-                if are_tails_due { self.write_tails(&directory).await } else { Ok(()) }
-            };
-            let done = done.await;
-            if are_tails_due {
-                self.context.work().backups.has_archive_failed = done.is_err();
-            }
-            let Err(error) = done else { continue };
-            if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-                warned = Some(Instant::now());
-                warn!(%error, "the logs are not archived; times up to the next backup may not be restorable");
-            }
-            if store.is_some() {
-                tokio::time::sleep(BUCKET_PAUSE).await;
-            }
-        }
-    }
-
-    /// A directory that cannot be read keeps its last result.
-    async fn read_verified(&self, meta: &MetaState) {
-        let to = meta.backups.plan.as_ref().map(|plan| self.context.directory(&plan.to));
-        let read = |to: Result<Directory, _>| to.and_then(|to| to.check_present().and_then(|()| to.verified()));
-        if let Ok(verified) = blocking(move || to.map_or(Ok(Verified::default()), read)).await {
-            let health = &mut self.context.work().backups;
-            (health.verified_ms, health.damaged_files) = (verified.time_ms, verified.damaged.len());
-        }
+    pub(super) fn start(self: &Arc<Self>, jobs: &Jobs) {
+        let archiver = self.clone();
+        jobs.each_with(
+            ARCHIVE,
+            // The history is in the key, because a new archive needs the tables again.
+            |now| Vec::from_iter(now.meta.backups.plan.iter().map(|plan| (plan.to.clone(), now.meta.writers.history))),
+            move |(to, _)| Rounds {
+                archiver: archiver.clone(),
+                to,
+                tables: None,
+                tails_at: Instant::now(),
+                verified_at: None,
+            },
+        );
     }
 
     async fn write_tails(&self, directory: &Directory) -> Result<(), BackupError> {
@@ -280,6 +242,72 @@ impl Archiver {
         places.insert(shard, Place { of, next, looked_at: None });
         handle.observed().unarchived.set(next);
         Ok(tail)
+    }
+}
+
+/// The task that keeps one directory's archive current.
+struct Rounds {
+    archiver: Arc<Archiver>,
+    to: String,
+    /// The metadata whose tables this task has archived last.
+    tables: Option<Arc<MetaState>>,
+    tails_at: Instant,
+    /// The last ended operation and the time at the last look at the verifications.
+    verified_at: Option<(Option<String>, Instant)>,
+}
+
+impl Worker for Rounds {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let context = self.archiver.context.clone();
+        let meta = context.meta();
+        self.read_verified(&meta).await;
+        // A step may begin just after a restore has, while the replicas of the empty cluster are still open.
+        let is_wanted =
+            meta.backups.archive(context.stamp_ms()) == Some(self.to.as_str()) && meta.open_restore().is_none();
+        let done = if is_wanted { self.archive(meta.writers.history).await } else { Ok(()) };
+        self.archiver.context.work().backups.has_archive_failed = done.is_err();
+        done.map(|()| Next::After(TICK)).map_err(|error| {
+            let is_bucket = context.directory(&self.to).is_ok_and(|directory| directory.bucket().is_some());
+            let text = format!("the logs are not archived; times up to the next backup may not be restorable: {error}");
+            Failure::new(text).retry_after(if is_bucket { BUCKET_PAUSE } else { TICK })
+        })
+    }
+}
+
+impl Rounds {
+    async fn archive(&mut self, history: u64) -> Result<(), BackupError> {
+        let directory = self.archiver.context.directory(&self.to)?.in_history(history);
+        let interval = directory
+            .bucket()
+            .map_or(TAIL_EVERY, |bucket| Duration::from_secs(bucket.client().config().archive_interval_s));
+        self.archiver.round(&directory, &mut self.tables).await?;
+        // A round may have nothing to write, so only the tails prove that a failure is over.
+        let has_failed = self.archiver.context.work().backups.has_archive_failed;
+        if has_failed || self.tails_at.elapsed() >= interval {
+            self.tails_at = Instant::now();
+            self.archiver.write_tails(&directory).await?;
+        }
+        Ok(())
+    }
+
+    /// A directory that cannot be read keeps its last result.
+    async fn read_verified(&mut self, meta: &MetaState) {
+        let ended = meta.balance.past.last().map(|last| last.id.clone());
+        if self.verified_at.as_ref().is_some_and(|(seen, at)| *seen == ended && at.elapsed() < VERIFIED_EVERY) {
+            return;
+        }
+        self.verified_at = Some((ended, Instant::now()));
+        let Ok(directory) = self.archiver.context.directory(&self.to) else { return };
+        if let Ok(verified) = blocking(move || directory.check_present().and_then(|()| directory.verified())).await {
+            let health = &mut self.archiver.context.work().backups;
+            (health.verified_ms, health.damaged_files) = (verified.time_ms, verified.damaged.len());
+        }
+    }
+}
+
+impl Drop for Rounds {
+    fn drop(&mut self) {
+        self.archiver.context.work().backups = BackupHealth::default();
     }
 }
 
