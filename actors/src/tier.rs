@@ -31,6 +31,7 @@ use crate::backup_jobs::{admit, blocking, claim_tier};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::jobs::{InRestore, JobSpec, Jobs, Owner};
 use crate::meta::{Command, TierChange};
 use crate::shard::{ShardHandle, directory};
 
@@ -39,6 +40,15 @@ const TICK: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(30);
 /// Pause before an outage is tested again.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(2);
+
+const DISK: JobSpec =
+    JobSpec { name: "tier_disk", owner: Owner::EveryNode, level: Level::FIRST, in_restore: InRestore::Runs };
+
+pub(crate) fn start(jobs: &Jobs, keeper: &Arc<Keeper>) {
+    sweeper::start(jobs, keeper);
+    let keeper = keeper.clone();
+    jobs.supervise(DISK, move || keeper.clone().run());
+}
 
 /// The service that keeps this node's blocks in their places.
 pub(crate) struct Keeper {
@@ -69,8 +79,8 @@ impl Keeper {
         Self { context, state: Mutex::default() }
     }
 
-    /// Runs until it is aborted.
-    pub(crate) async fn run(self: Arc<Self>) {
+    /// Enables a configured tier, and then looks after this node's disk and cache.
+    async fn run(self: Arc<Self>) {
         self.tidy_cache(false).await;
         let Some(mut metadata) = self.context.meta.get().map(|meta| meta.state.clone()) else { return };
         while self.context.config.enables_tier && self.context.meta().tier == Default::default() {
@@ -79,13 +89,7 @@ impl Keeper {
         self.lock().outage = None;
         // A cluster without a tier has no timer for it.
         if metadata.wait_for(|meta| meta.tier != Default::default()).await.is_ok() {
-            tokio::join!(
-                self.keep_uploading(),
-                self.keep_evicting(),
-                self.keep_sweeping(),
-                self.keep_reading(),
-                self.keep_announcing()
-            );
+            tokio::join!(self.keep_uploading(), self.keep_evicting(), self.keep_reading());
         }
     }
 

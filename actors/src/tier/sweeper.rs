@@ -1,68 +1,80 @@
 //! Runs the sweeps on the metadata's leader, and connects them to the cluster and its bucket.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use super::steps::{Step, ask};
 use super::sweep::{Layout, Report, Result, ShardLayout, Sweep, World, nodes_of};
 use super::{Keeper, RETRY, TICK};
 use crate::backup::{BackupError, Notes};
 use crate::host::level::Level;
+use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Situation};
 use crate::meta::{Command, MetaState, Setting, SweepOutcome, Tier, TierChange};
 
 /// Longest pause after a sweep that has failed or was cut off.
 const RETRY_MS: u64 = 30 * 60_000;
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(600);
 
+const SWEEP: JobSpec = JobSpec {
+    name: "tier_sweep",
+    owner: Owner::MetadataLeader,
+    level: Level::THIRD,
+    in_restore: InRestore::WaitsForData,
+};
+const ANNOUNCE: JobSpec =
+    JobSpec { name: "tier_announce", owner: Owner::MetadataLeader, level: Level::FOURTH, in_restore: InRestore::Runs };
+
+pub(super) fn start(jobs: &Jobs, keeper: &Arc<Keeper>) {
+    let folder = |now: &Situation| Vec::from_iter(now.meta.tier.folder.clone());
+    let own = keeper.clone();
+    jobs.each(SWEEP, folder, move |_| own.clone().sweep_if_due());
+    let own = keeper.clone();
+    jobs.each(ANNOUNCE, folder, move |folder| own.clone().announce(folder));
+}
+
 impl Keeper {
-    /// Shows a copy of the cluster that this one runs, even if it has nothing to write. A sweep reports the failures.
-    pub(super) async fn keep_announcing(&self) {
-        loop {
-            let meta = self.context.meta();
-            let leads = self.context.meta.get().is_some_and(|meta| meta.group.leads());
-            let pause = match meta.tier.folder.as_ref().filter(|_| leads && meta.level >= Level::FOURTH) {
-                Some(folder) => self.admit(folder).await.map_or(RETRY, |()| ANNOUNCE_EVERY),
-                None => TICK,
-            };
-            tokio::time::sleep(pause).await;
+    /// Shows a copy of the cluster that this one runs, even if it has nothing to write.
+    async fn announce(self: Arc<Self>, folder: String) -> std::result::Result<Next, Failure> {
+        match self.admit(&folder).await {
+            Ok(()) => Ok(Next::After(ANNOUNCE_EVERY)),
+            // A halt has an alert of its own.
+            Err(BackupError::Halted { .. }) => Ok(Next::After(RETRY)),
+            Err(error) => Err(Failure::from(error).retry_after(RETRY)),
         }
     }
 
-    pub(super) async fn keep_sweeping(&self) {
-        loop {
-            tokio::time::sleep(TICK).await;
-            let leads = self.context.meta.get().is_some_and(|meta| meta.group.leads());
-            let Some(sweep) =
-                self.now_ms().filter(|_| leads).and_then(|now_ms| due(&self.context.meta(), now_ms as u64))
-            else {
-                continue;
-            };
-            // An outage uses up no rounds, so the metadata still knows the last record afterwards.
-            let tried = async {
-                self.admit(&sweep.folder).await?;
-                self.in_folder(&sweep.folder, |directory, _| directory.remove(&directory.write_probe()?)).await
-            };
-            if let Err(error) = tried.await {
-                if matches!(error, BackupError::Halted { .. } | BackupError::Interrupted { .. }) {
-                    continue;
-                }
+    async fn sweep_if_due(self: Arc<Self>) -> std::result::Result<Next, Failure> {
+        let Some(sweep) = self.now_ms().and_then(|now_ms| due(&self.context.meta(), now_ms as u64)) else {
+            return Ok(Next::After(TICK));
+        };
+        // An outage uses up no rounds, so the metadata still knows the last record afterwards.
+        let tried = async {
+            self.admit(&sweep.folder).await?;
+            self.in_folder(&sweep.folder, |directory, _| directory.remove(&directory.write_probe()?)).await
+        };
+        match tried.await {
+            Ok(()) => {}
+            Err(BackupError::Halted { .. }) => return Ok(Next::After(TICK)),
+            Err(error @ BackupError::Interrupted { .. }) => return Err(Failure::from(error).retry_after(TICK)),
+            Err(error) => {
                 self.lock().outage = Some((tokio::time::Instant::now(), error.to_string()));
-                tokio::time::sleep(RETRY).await;
-                continue;
-            }
-            match sweep.run(&Live { keeper: self, folder: &sweep.folder }).await {
-                Ok(Some(SweepOutcome { round, problem: Some(problem), .. })) => {
-                    warn!(round, problem, "a sweep of the bucket has ended early")
-                }
-                Ok(Some(SweepOutcome { round, objects, deleted, missing, .. })) => {
-                    info!(round, objects, deleted, missing, "swept the bucket")
-                }
-                Ok(None) => {}
-                Err(error) => debug!(%error, "a sweep is not in the metadata, retrying"),
+                return Err(Failure::from(error).retry_after(RETRY));
             }
         }
+        match sweep.run(&Live { keeper: &self, folder: &sweep.folder }).await? {
+            // The metadata has this problem, so its retry and its alert outlive the leader.
+            Some(SweepOutcome { round, problem: Some(problem), .. }) => {
+                warn!(round, problem, "a sweep of the bucket has ended early")
+            }
+            Some(SweepOutcome { round, objects, deleted, missing, .. }) => {
+                info!(round, objects, deleted, missing, "swept the bucket")
+            }
+            None => {}
+        }
+        Ok(Next::After(TICK))
     }
 }
 
