@@ -46,6 +46,7 @@ const DISK: JobSpec =
 
 pub(crate) fn start(jobs: &Jobs, keeper: &Arc<Keeper>) {
     sweeper::start(jobs, keeper);
+    upload::start(jobs, keeper);
     let keeper = keeper.clone();
     jobs.supervise(DISK, move || keeper.clone().run());
 }
@@ -89,7 +90,7 @@ impl Keeper {
         self.lock().outage = None;
         // A cluster without a tier has no timer for it.
         if metadata.wait_for(|meta| meta.tier != Default::default()).await.is_ok() {
-            tokio::join!(self.keep_uploading(), self.keep_evicting(), self.keep_reading());
+            tokio::join!(self.keep_evicting(), self.keep_reading());
         }
     }
 

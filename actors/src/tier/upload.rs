@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::StreamExt;
 use futures::future::join_all;
+use tokio::sync::Semaphore;
 use tracing::{info, warn};
 use trine_store::entry::encode_objects;
 use trine_store::model::Signal;
@@ -16,30 +16,86 @@ use super::steps::check_object;
 use super::{Keeper, RETRY, TICK};
 use crate::backup::BackupError;
 use crate::host::level::Level;
-use crate::meta::MetaState;
+use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Led, Next, Owner, Worker};
+use crate::meta::{MetaState, Tier};
 use crate::shard::{BlockSource, Complaint, ShardHandle};
 
 /// Shards of a node that upload at a time.
 const SHARDS_AT_ONCE: usize = 2;
 
-impl Keeper {
-    pub(super) async fn keep_uploading(&self) {
-        loop {
-            let handles = self.context.handles();
-            let due = Vec::from_iter(handles.values().map(|handle| (handle, self.due_blocks(handle))));
-            let bytes = |blocks: &[BlockEntry]| blocks.iter().map(|entry| entry.whole().bytes).sum();
-            self.lock().backlog = due.iter().map(|(handle, blocks)| (handle.shard, bytes(blocks))).collect();
-            let turns = Vec::from_iter(due.into_iter().map(|(handle, blocks)| self.take_turn(handle, blocks)));
-            let progress: Vec<bool> = futures::stream::iter(turns).buffer_unordered(SHARDS_AT_ONCE).collect().await;
-            if !progress.contains(&true) {
-                tokio::time::sleep(TICK).await;
-            }
+/// Uploads go on in a restore, because its blocks may not fit on the disks.
+const UPLOAD: JobSpec =
+    JobSpec { name: "tier_upload", owner: Owner::ShardLeader, level: Level::THIRD, in_restore: InRestore::Runs };
+const SUSPECTS: JobSpec =
+    JobSpec { name: "tier_suspects", owner: Owner::EveryNode, level: Level::THIRD, in_restore: InRestore::Runs };
+
+pub(super) fn start(jobs: &Jobs, keeper: &Arc<Keeper>) {
+    let own = keeper.clone();
+    let turns = Arc::new(Semaphore::new(SHARDS_AT_ONCE));
+    // A cluster without a folder may still have borrowed objects.
+    jobs.each_with(
+        UPLOAD,
+        |now| if now.meta.tier == Tier::default() { Vec::new() } else { now.led.clone() },
+        move |led: Led| Uploader { keeper: own.clone(), turns: turns.clone(), shard: led.shard },
+    );
+    let own = keeper.clone();
+    jobs.each(
+        SUSPECTS,
+        |now| Vec::from_iter((now.meta.tier != Tier::default()).then_some(())),
+        move |()| own.clone().check_all_suspects(),
+    );
+}
+
+/// The task of one led shard.
+struct Uploader {
+    keeper: Arc<Keeper>,
+    /// The turns of all shards. The semaphore is fair, so a long backlog starves no other shard.
+    turns: Arc<Semaphore>,
+    shard: u32,
+}
+
+impl Worker for Uploader {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let keeper = &self.keeper;
+        let Some(handle) = keeper.context.handles().get(&self.shard).cloned() else { return Ok(Next::After(TICK)) };
+        let blocks = keeper.due_blocks(&handle);
+        let bytes: u64 = blocks.iter().map(|entry| entry.whole().bytes).sum();
+        keeper.lock().backlog.insert(self.shard, bytes);
+        let _turn = self.turns.acquire().await?;
+        if keeper.take_turn(&handle, blocks).await {
+            return Ok(Next::Now);
         }
+        match keeper.failure_of(self.shard).filter(|_| bytes > 0) {
+            Some(reason) => Err(Failure::new(reason).retry_after(TICK)),
+            None => Ok(Next::After(TICK)),
+        }
+    }
+}
+
+impl Drop for Uploader {
+    fn drop(&mut self) {
+        self.keeper.lock().backlog.remove(&self.shard);
+    }
+}
+
+impl Keeper {
+    /// The reason of a recent failure of the bucket, or of a block of this shard.
+    fn failure_of(&self, shard: u32) -> Option<String> {
+        let state = self.lock();
+        let own = state.failed.iter().filter(|(key, _)| key.0 == shard).map(|(_, failure)| failure);
+        state.outage.iter().chain(own).find(|(at, _)| at.elapsed() < 2 * RETRY).map(|(_, reason)| reason.clone())
+    }
+
+    async fn check_all_suspects(self: Arc<Self>) -> Result<Next, Failure> {
+        let handles = self.context.handles();
+        for handle in handles.values() {
+            self.check_suspects(handle).await;
+        }
+        Ok(Next::After(TICK))
     }
 
     /// Works on one shard for about a tick. Returns whether a block was uploaded.
     async fn take_turn(&self, handle: &ShardHandle, mut blocks: Vec<BlockEntry>) -> bool {
-        self.check_suspects(handle).await;
         self.drop_unwanted(handle).await;
         blocks.retain(|entry| self.may_try(handle, &entry.file));
         self.keep_agreed(handle, &mut blocks).await;
