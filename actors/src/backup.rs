@@ -18,6 +18,7 @@ mod expire;
 mod files;
 mod forks;
 pub(crate) mod fuzz;
+mod later_requests;
 mod marker;
 mod node_tails;
 mod objects;

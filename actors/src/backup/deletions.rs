@@ -1,4 +1,4 @@
-//! Deletions that came after the time of a restore. The restored cluster gets them as open requests.
+//! Deletions and cancellations that came after the time of a restore. The restored cluster gets them as open requests.
 //!
 //! The archived tables have the requests to delete lines and traces. Those to delete series pass through the metadata too quickly, so
 //! they come from the logs. From level 3 on, `deletions/` has a copy of each such entry, and no log must be searched.
@@ -16,9 +16,10 @@ use super::catalogue::{Catalogue, time_text};
 use super::dates::time_of;
 use super::directory::Directory;
 use super::error::BackupError;
+use super::later_requests::LaterRequests;
 use super::point::Point;
 use crate::host::level::Level;
-use crate::meta::{LineDelete, LineDeleteState, MetaState};
+use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, LineDeletes, MetaState, Reply};
 
 /// Kind of an entry that deletes series: its second byte.
 const DELETE_KIND: u8 = 5;
@@ -29,7 +30,7 @@ const SEARCHED_BYTES_MAX: usize = 2 << 30;
 const WARNINGS_MAX: usize = 16;
 /// Files that are read side by side.
 const READ_AHEAD: usize = 16;
-/// Stands for the ids of all deletions.
+/// Stands for the ids of all deletions after the restored time.
 const ALL: &str = "all";
 /// The ids of a backfill's deletions differ from this one only in their lowest [`RANDOM_BITS`].
 pub(crate) const BACKFILL_ID: u64 = 0xba_cf11 << RANDOM_BITS;
@@ -50,7 +51,44 @@ pub struct LaterDeletion {
     pub signal: Signal,
     pub tenant: String,
     pub query: String,
+    /// Whether the restore brings its data back.
     pub is_skipped: bool,
+    /// Whether it was made before the restored time, and could still be cancelled then.
+    pub is_open: bool,
+    /// Whether the old cluster has cancelled it after the restored time.
+    pub is_cancelled: bool,
+}
+
+impl LaterDeletion {
+    pub(super) fn new(id: u64, time_ms: u64, signal: Signal, tenant: &str, query: String) -> Self {
+        let id = format!("{id:016x}");
+        Self {
+            id,
+            time_ms,
+            signal,
+            tenant: tenant.to_owned(),
+            query,
+            is_skipped: false,
+            is_open: false,
+            is_cancelled: false,
+        }
+    }
+
+    fn from_request(request: &LineDelete) -> Self {
+        let query = match request.traces().map(|traces| traces.ids.len()) {
+            Some(1) => "1 trace".to_owned(),
+            Some(count) => format!("{count} traces"),
+            None => request.query.clone(),
+        };
+        let is_cancelled = request.state == LineDeleteState::Cancelled;
+        Self { is_cancelled, ..Self::new(request.id, request.made_ms, request.signal(), &request.tenant, query) }
+    }
+
+    /// Sets `is_skipped`. An open request needs its id, because [`ALL`] asks for the state of the restored time.
+    pub(super) fn decide(self, skipped: &[String]) -> Self {
+        let is_named = skipped.iter().any(|id| *id == self.id || (id == ALL && !self.is_open));
+        Self { is_skipped: is_named || self.is_cancelled, ..self }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -100,7 +138,7 @@ impl Directory {
 }
 
 impl Point {
-    /// Adds the later deletions to the tables of the time, except for those with the ids in `skipped`.
+    /// Adds the later deletions and cancellations to the tables of the time. Undoes the deletions with the ids in `skipped`.
     pub(crate) fn repeat_deletions(
         &self,
         tables: &mut MetaState,
@@ -110,31 +148,10 @@ impl Point {
         later.retain(|backup| backup.time_ms > self.at_ms && backup.history == self.base.history);
         let copies = self.directory.entries(&self.directory.deletions())?;
         let mut search = Search { point: self, later: &later, copies, series: BTreeMap::new(), warnings: Vec::new() };
-        let lines = search.lines()?;
+        let lines = search.lines(&tables.line_deletes)?;
         search.series_in_logs()?;
         search.series_in_gaps()?;
-        let mut known = Vec::new();
-        let mut list = |id: u64, time_ms, signal, tenant: &str, query| {
-            let id = format!("{id:016x}");
-            let is_skipped = skipped.iter().any(|skipped| *skipped == id || skipped == ALL);
-            known.push(LaterDeletion { id, time_ms, signal, tenant: tenant.to_owned(), query, is_skipped });
-            is_skipped
-        };
-        let (repeats, requests): (Vec<_>, Vec<_>) = lines.into_values().partition(LineDelete::is_repeat);
-        for request in requests {
-            if tables.line_deletes.get(request.id).is_none() {
-                let shown = match request.traces().map(|traces| traces.ids.len()) {
-                    Some(1) => "1 trace".to_owned(),
-                    Some(count) => format!("{count} traces"),
-                    None => request.query.clone(),
-                };
-                let is_skipped = list(request.id, request.made_ms, request.signal(), &request.tenant, shown);
-                // Tables are archived a moment after their change, so a shard may hide the lines of a skipped request.
-                let state = if is_skipped { LineDeleteState::Cancelled } else { LineDeleteState::Hiding };
-                Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
-            }
-        }
-        repeats.into_iter().for_each(|repeat| Arc::make_mut(&mut tables.line_deletes).adopt_repeat(repeat));
+        let mut known = self.repeat_requests(tables, lines, skipped);
         // A backfill has deleted results only to write them anew, and the restore does not repeat that half.
         search.series.retain(|id, _| id >> RANDOM_BITS != BACKFILL_ID >> RANDOM_BITS);
         for (id, (time_ms, mut delete)) in search.series {
@@ -142,9 +159,12 @@ impl Point {
             delete.max_ms = delete.max_ms.min(i64::try_from(time_ms).unwrap_or(i64::MAX).max(delete.min_ms));
             let matchers: Vec<String> = delete.matchers.iter().map(ToString::to_string).collect();
             tables.deletes.remove(&id);
-            if !list(id, time_ms, Signal::Metrics, &delete.tenant, format!("{{{}}}", matchers.join(", "))) {
+            let query = format!("{{{}}}", matchers.join(", "));
+            let deletion = LaterDeletion::new(id, time_ms, Signal::Metrics, &delete.tenant, query).decide(skipped);
+            if !deletion.is_skipped {
                 delete.encode(tables.deletes.entry(id).or_default());
             }
+            known.push(deletion);
         }
         if let Some(id) = skipped.iter().find(|id| *id != ALL && !known.iter().any(|deletion| deletion.id == **id)) {
             return Err(BackupError::UnknownDeletion { id: id.clone() });
@@ -152,6 +172,51 @@ impl Point {
         known.sort_by_key(|deletion| deletion.time_ms);
         search.warnings.truncate(WARNINGS_MAX);
         Ok(LaterDeletions { known, warnings: search.warnings })
+    }
+
+    /// Brings the requests for lines and traces in `tables` up to their `latest` states. Returns those to list.
+    fn repeat_requests(
+        &self,
+        tables: &mut MetaState,
+        latest: BTreeMap<u64, LineDelete>,
+        skipped: &[String],
+    ) -> Vec<LaterDeletion> {
+        let mut known = Vec::new();
+        let (repeats, requests): (Vec<_>, Vec<_>) = latest.into_values().partition(LineDelete::is_repeat);
+        for request in requests {
+            let then = tables.line_deletes.get(request.id);
+            if then.is_some_and(|then| !then.is_in_shards() || then.state == LineDeleteState::Cancelled) {
+                continue;
+            }
+            let deletion =
+                LaterDeletion { is_open: then.is_some(), ..LaterDeletion::from_request(&request) }.decide(skipped);
+            // Tables are archived a moment after their change, so a shard may hide the data of a request that they lack.
+            let may_hide = request.made_ms <= self.at_ms.saturating_add(SKEW_MS)
+                && (request.signal() == Signal::Logs || tables.level >= Level::THIRD);
+            if deletion.is_open && deletion.is_skipped {
+                cancel(tables, &request);
+            } else if !deletion.is_open && (may_hide || !deletion.is_cancelled) {
+                let state = if deletion.is_skipped { LineDeleteState::Cancelled } else { LineDeleteState::Hiding };
+                Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
+            }
+            if deletion.is_open || !deletion.is_cancelled {
+                known.push(deletion);
+            }
+        }
+        for repeat in repeats.into_iter().filter(|repeat| repeat.state != LineDeleteState::Cancelled) {
+            Arc::make_mut(&mut tables.line_deletes).adopt_repeat(repeat);
+        }
+        known
+    }
+}
+
+/// Cancels an open request, and its repeats for kept copies.
+fn cancel(tables: &mut MetaState, request: &LineDelete) {
+    let before = tables.line_deletes.clone();
+    for open in before.open_repeats(request).filter(|repeat| repeat.is_in_shards()).chain([request]) {
+        let change = LineDeleteChange::Cancel { tenant: open.tenant.clone(), id: open.id, is_forced: true, at_ms: 0 };
+        let reply = tables.apply(Command::ChangeLineDeletes(change));
+        debug_assert!(!matches!(reply, Reply::Refused(_)), "force cancels every request that shards know: {reply:?}");
     }
 }
 
@@ -173,27 +238,26 @@ impl Search<'_> {
         Ok(BackupError::unless_outage(read)?.inspect_err(warn).ok())
     }
 
-    /// The requests in all later tables, by id, without those that were cancelled.
-    fn lines(&mut self) -> Result<BTreeMap<u64, LineDelete>, BackupError> {
+    /// The last known state of the requests in the `restored` table and in all later ones, by id.
+    fn lines(&mut self, restored: &LineDeletes) -> Result<BTreeMap<u64, LineDelete>, BackupError> {
         let Point { directory, at_ms, .. } = self.point;
-        let times = directory.dated_tables()?.into_iter().filter(|(time_ms, _)| time_ms > at_ms);
+        let times = directory.dated_tables()?;
+        // A backup reads the metadata before it gets its time, so the last table before that time may be newer.
+        let earlier = times.partition_point(|(time_ms, _)| time_ms <= at_ms);
+        let times = times.into_iter().skip(earlier.saturating_sub(1));
         let mut exports: Vec<_> = times.map(|(time_ms, named_ms)| (time_ms, directory.tables_at(named_ms))).collect();
         exports.extend(self.later.iter().map(|backup| (backup.time_ms, directory.metadata(&backup.id))));
         exports.sort_unstable();
-        let mut requests = BTreeMap::<u64, LineDelete>::new();
+        let mut later = LaterRequests::new(restored, *at_ms);
         let read = |(_, path): &(u64, PathBuf)| Ok(directory.read_export(path).map(|export| export.state.line_deletes));
         for some in exports.chunks(READ_AHEAD) {
-            for table in directory.map(some, read)? {
-                let Some(table) = self.sound(table)? else { continue };
-                // A table forgets old requests that are processed. Any other one that is gone was cancelled.
-                requests.retain(|_, request| {
-                    matches!(request.state, LineDeleteState::Processed | LineDeleteState::Wiping { .. })
-                });
-                requests.extend(table.requests().iter().map(|request| (request.id, request.clone())));
+            for ((time_ms, _), table) in some.iter().zip(directory.map(some, read)?) {
+                if let Some(table) = self.sound(table)? {
+                    later.follow(&table, *time_ms);
+                }
             }
         }
-        requests.retain(|_, request| request.state != LineDeleteState::Cancelled);
-        Ok(requests)
+        Ok(later.requests)
     }
 
     fn series_in_logs(&mut self) -> Result<(), BackupError> {

@@ -76,7 +76,9 @@ pub enum BackupError {
         "{damage}. Replace the file from a copy, restore another time, or go on without the block with `--allow-missing`"
     )]
     DamagedBlock { damage: Box<Self> },
-    #[error("the directory knows no deletion {id:?} after the restored time; `--dry-run` lists them")]
+    #[error(
+        "the directory knows no deletion {id:?} after the restored time, and none that was open then; `--dry-run` lists them"
+    )]
     UnknownDeletion { id: String },
     #[error("{directory} has no backup {name:?}; it has {available}")]
     UnknownBackup { directory: String, name: String, available: String },

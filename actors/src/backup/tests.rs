@@ -2,6 +2,7 @@
 
 mod behind;
 mod bucket;
+mod cancellations;
 mod clocks;
 mod owners;
 

@@ -86,7 +86,7 @@ enum BackupCommand {
         /// Time to restore, such as 2026-12-01T14:05Z or -2h [default: the newest archived time].
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         at: Option<Moment>,
-        /// Do not repeat this deletion, which came after the restored time, or `all`. `--dry-run` lists them. Repeatable.
+        /// Undo this open or later deletion, or with `all` every later one. `--dry-run` lists them. Repeatable.
         #[arg(long, value_name = "ID")]
         skip_deletion: Vec<String>,
         /// Skip the backup's damaged blocks, and name them.
@@ -214,12 +214,19 @@ fn deletions(deletions: &[AdminLaterDeletion]) -> String {
         return format!("The directory knows no deletion after the restored time. {OTHERS}");
     }
     let mut rows = vec![["ID", "TIME", "RESTORE", "SIGNAL", "TENANT", "QUERY"].map(str::to_owned).to_vec()];
-    rows.extend(deletions.iter().map(|AdminLaterDeletion { id, time_ms, signal, tenant, query, skipped }| {
-        let action = if *skipped { "skips it" } else { "repeats it" };
-        [id.as_str(), &time(*time_ms), action, signal, tenant, query].map(printable).to_vec()
-    }));
+    rows.extend(deletions.iter().map(
+        |AdminLaterDeletion { id, time_ms, signal, tenant, query, skipped, open, cancelled }| {
+            let action = match (cancelled, skipped, open) {
+                (true, ..) => "cancels it",
+                (_, true, _) => "skips it",
+                (.., true) => "keeps it open",
+                _ => "repeats it",
+            };
+            [id.as_str(), &time(*time_ms), action, signal, tenant, query].map(printable).to_vec()
+        },
+    ));
     format!(
-        "The directory knows these deletions after the restored time. {OTHERS}\n\n{}\n\
+        "The directory knows these deletions after the restored time, or open at that time. {OTHERS}\n\n{}\n\
          To get the data of a deletion back, restore into an empty cluster with `--skip-deletion ID`.",
         listed(&rows)
     )

@@ -61,7 +61,7 @@ pub struct AdminBackup {
     pub damaged: bool,
 }
 
-/// A deletion that came after the time of a restore.
+/// A deletion that came after the time of a restore, or that was open then.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminLaterDeletion {
     pub id: String,
@@ -73,6 +73,12 @@ pub struct AdminLaterDeletion {
     pub query: String,
     /// Whether the restore leaves it out, and so brings the data back.
     pub skipped: bool,
+    /// Whether it was made before the restored time, and could still be cancelled then.
+    #[serde(default)]
+    pub open: bool,
+    /// Whether it was cancelled after the restored time. The restore then cancels it, too.
+    #[serde(default)]
+    pub cancelled: bool,
 }
 
 /// State of a cluster after a restore.

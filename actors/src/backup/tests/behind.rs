@@ -95,7 +95,10 @@ fn an_archive_of_level_2_gives_its_later_deletions_without_the_cancelled_ones() 
     };
     let (later, tables) = repeat(3_000, "0000000000000004").unwrap();
     assert_eq!(later.known.iter().map(|known| &*known.query).collect::<Vec<_>>(), ["q1", "q4", r#"{a="b"}"#]);
-    assert_eq!(tables.line_deletes.requests().iter().map(|r| r.state.clone()).collect::<Vec<_>>(), [Hiding, Cancelled]);
+    assert_eq!(
+        tables.line_deletes.requests().iter().map(|r| r.state.clone()).collect::<Vec<_>>(),
+        [Hiding, Cancelled, Cancelled, Cancelled]
+    );
     assert_eq!((tables.deletes.len(), later.warnings.len()), (1, 0));
     let (later, tables) = repeat(2_000, "all").unwrap();
     assert!(tables.deletes.is_empty() && later.warnings[0].contains("gap"), "{later:?}");

@@ -86,6 +86,16 @@ fn document(backup: BackupSummary) -> AdminBackup {
 }
 
 pub(super) fn deletion(deletion: LaterDeletion) -> AdminLaterDeletion {
-    let LaterDeletion { id, time_ms, signal, tenant, query, is_skipped } = deletion;
-    AdminLaterDeletion { id, time_ms, signal: signal.as_str().to_owned(), tenant, query, skipped: is_skipped }
+    let LaterDeletion { id, time_ms, signal, tenant, query, is_skipped, is_open: open, is_cancelled: cancelled } =
+        deletion;
+    AdminLaterDeletion {
+        id,
+        time_ms,
+        signal: signal.as_str().to_owned(),
+        tenant,
+        query,
+        skipped: is_skipped,
+        open,
+        cancelled,
+    }
 }

@@ -123,7 +123,7 @@ async fn a_restore_reaches_the_end_of_the_archive_and_repeats_later_deletions() 
 
     // Flags, then the listed deletions, lines, series and delete requests.
     for (flags, expected) in [
-        (String::new(), (0, at_end, 0, 1)),
+        (String::new(), (1, at_end, 0, 1)),
         (format!(" --at {before}"), (2, [STREAMS - 1; 2], 0, 1)),
         (format!(" --at {before} --skip-deletion all"), (2, [STREAMS; 2], 1, 0)),
     ] {
@@ -138,5 +138,34 @@ async fn a_restore_reaches_the_end_of_the_archive_and_repeats_later_deletions() 
         let [listed, series, requests] =
             [&done["deletions"], &series["data"]["result"], &requests].map(|list| list.as_array().map_or(0, Vec::len));
         assert_eq!((listed, lines(&new).await, series, requests), expected, "{restore}");
+    }
+}
+
+#[tokio::test]
+async fn a_restore_repeats_a_cancellation_and_lists_and_skips_open_requests() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path().display();
+    let old = Cluster::one(&["cluster.shards=2"]).await;
+    push(&old, "first").await;
+    let mut ids = Vec::new();
+    for apps in ["a1", "a2|a3"] {
+        let receipt = document(&old, &format!(r#"delete logs {{app=~"{apps}"}}"#)).await;
+        ids.push(receipt["id"].as_str().unwrap().to_owned());
+    }
+    trine(&old, &format!("backup create --to {dir}"), 0, &["done"]).await;
+    let at_ms = document(&old, "backup list").await["backups"][0]["time_ms"].as_i64().unwrap();
+    trine(&old, &format!("delete cancel {}", ids[0]), 0, &[]).await;
+    trine(&old, "backup create", 0, &["done"]).await;
+    drop(old);
+
+    let at = jiff::Timestamp::from_millisecond(at_ms).unwrap();
+    let skip = format!(" --skip-deletion {} --skip-deletion {}", ids[0], ids[1]);
+    for (flags, action, count) in [("", "keeps it open", STREAMS - 2), (skip.as_str(), "skips it", STREAMS)] {
+        let new = Cluster::one(&["cluster.shards=1"]).await;
+        let restore = format!("backup restore --from {dir} --at {at}{flags}");
+        let printed = trine(&new, &restore, 0, &["done", "cancels it", action, &ids[0], &ids[1]]).await;
+        assert_eq!(lines(&new).await, [count, 0], "{printed}");
+        let requests = trine(&new, "delete list", 0, &[]).await;
+        assert_eq!([0, 1].map(|n: usize| requests.contains(&ids[n])), [false, flags.is_empty()], "{requests}");
     }
 }
