@@ -12,5 +12,5 @@ pub(crate) mod note;
 pub(crate) mod owner;
 pub(crate) mod pace;
 #[cfg(debug_assertions)]
-pub(crate) mod virtual_host;
+pub mod virtual_host;
 pub mod watchdog;

@@ -1,6 +1,6 @@
-//! Known bugs put back, to test the tests. Only debug builds have them.
+//! Known bugs put back, to test the tests, and points at which a test holds a node up. Only debug builds have them.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -12,18 +12,23 @@ use openraft::{OptionalSend, RaftNetworkV2};
 
 use crate::type_config::{TypeConfig, Vote};
 
-/// The known bug that one node has, if any. Clones share their state, which ends with the node.
+/// Interval at which a held task looks whether it may go on.
+const HOLD_PAUSE: Duration = Duration::from_millis(10);
+
+/// The known bugs that one node has, if any. Clones share their state, which ends with the node.
 #[derive(Clone, Debug, Default)]
 pub struct Bugs {
     name: Option<Arc<str>>,
     /// Votes that were never written, by stream.
     votes: Arc<Mutex<BTreeMap<u64, Vote>>>,
+    /// The points that a test holds, and whether a task has reached each.
+    holds: Arc<Mutex<BTreeMap<String, bool>>>,
 }
 
 impl Bugs {
-    /// Puts back the bug of this name. `docs/RELIABILITY.md` lists the names.
+    /// Puts back the bugs of these names, which commas separate. `docs/RELIABILITY.md` lists the names.
     pub fn named(name: Option<&str>) -> Self {
-        Self { name: name.map(Arc::from), votes: Arc::default() }
+        Self { name: name.map(Arc::from), ..Self::default() }
     }
 
     /// Puts back the bug that `TRINE_TEST_BUG` names.
@@ -33,7 +38,38 @@ impl Bugs {
 
     /// Whether the node has the bug of this name.
     pub fn has(&self, name: &str) -> bool {
-        self.name.as_deref() == Some(name)
+        self.name.as_deref().is_some_and(|names| names.split(',').any(|own| own == name))
+    }
+
+    /// Stops the node's tasks at a point, until [`Self::release`].
+    pub fn hold(&self, point: &str) {
+        self.holds().insert(point.to_owned(), false);
+    }
+
+    /// Lets the tasks at a point go on.
+    pub fn release(&self, point: &str) {
+        self.holds().remove(point);
+    }
+
+    /// Whether a task has come to a point that is held.
+    pub fn is_reached(&self, point: &str) -> bool {
+        self.holds().get(point) == Some(&true)
+    }
+
+    /// Notes that a task has come to a point. Returns whether it must stop there.
+    pub fn stops_at(&self, point: &str) -> bool {
+        self.holds().get_mut(point).map(|is_reached| *is_reached = true).is_some()
+    }
+
+    /// Waits while a point is held.
+    pub async fn pass(&self, point: &str) {
+        while self.stops_at(point) {
+            tokio::time::sleep(HOLD_PAUSE).await;
+        }
+    }
+
+    fn holds(&self) -> MutexGuard<'_, BTreeMap<String, bool>> {
+        self.holds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A vote is only remembered, never written: `true` if it was taken.

@@ -13,7 +13,10 @@ fn since_epoch() -> Duration {
         static ORIGIN: std::sync::LazyLock<(Duration, std::time::Instant)> =
             std::sync::LazyLock::new(|| (UNIX_EPOCH.elapsed().unwrap_or_default(), std::time::Instant::now()));
         let (unix, instant) = *ORIGIN;
-        return unix + (tokio::time::Instant::now().into_std() - instant) - trine_raft::virtual_time::HEAD_START;
+        let now = unix + (tokio::time::Instant::now().into_std() - instant) - trine_raft::virtual_time::HEAD_START;
+        let error_ms = super::virtual_host::CLOCK_ERROR_MS.get().map_or(0, |read| read());
+        let error = Duration::from_millis(error_ms.unsigned_abs());
+        return if error_ms < 0 { now - error } else { now + error };
     }
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO)
 }

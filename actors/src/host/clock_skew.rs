@@ -80,6 +80,11 @@ impl ClockSkew {
 
     /// Compares with the date of an answer that `node` has just given.
     pub(crate) fn compare(&self, node: u64, date: &str) {
+        // The HTTP server reads the machine's clock. In virtual time, only the times of `hear` are those of the nodes.
+        #[cfg(debug_assertions)]
+        if trine_raft::virtual_time::is_on() {
+            return;
+        }
         let Ok(date) = httpdate::parse_http_date(date) else { return };
         let theirs_ms = date.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64);
         self.note(node, theirs_ms);

@@ -2,12 +2,16 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use chitchat::transport::Transport;
 use tokio::sync::mpsc;
 use trine_raft::virtual_time::Pipes;
 use trine_raft::{Bugs, Wire};
 use trine_store::wal::{RecoveryReport, Wal, WalConfig};
+
+/// Returns the ms by which the wall clock of the calling thread's node is ahead. Readers of the clock have no context to ask.
+pub static CLOCK_ERROR_MS: OnceLock<fn() -> i64> = OnceLock::new();
 
 /// Replaces the sockets, the threads and the process of one node.
 pub trait VirtualHost: Pipes + Transport {

@@ -232,6 +232,10 @@ fn prepare(context: &ReplicaContext, job: Job, voters: &[ReplicaRecord], dir: &P
     remove_dir(&work).map_err(other)?;
     std::fs::create_dir_all(&work)?;
     let mut manifest = job(context, &work)?;
+    #[cfg(debug_assertions)]
+    if context.bugs.has("split-drops-progress") {
+        manifest.registers = Default::default();
+    }
     let voters =
         first_voters(voters.iter().map(|voter| (ReplicaId(voter.replica), NodeId(voter.node)))).map_err(other)?;
     manifest.position = LogPosition { index: manifest.position.index, ..LogPosition::default() };

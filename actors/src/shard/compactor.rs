@@ -71,8 +71,16 @@ pub struct CompactorConfig {
 }
 
 /// Runs until `stop` changes.
-pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, mut stop: watch::Receiver<bool>) {
-    let mut ticks = tokio::time::interval(config.tick);
+pub(super) async fn compact(
+    handle: ShardHandle,
+    config: Arc<CompactorConfig>,
+    mut stop: watch::Receiver<bool>,
+    #[cfg(debug_assertions)] bugs: trine_raft::Bugs,
+) {
+    let tick = config.tick;
+    #[cfg(debug_assertions)]
+    let tick = if bugs.has("hasty-compactor") { tick / 10 } else { tick };
+    let mut ticks = tokio::time::interval(tick);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut searched = Searched::default();
     let mut unexpired = Unexpired::default();
@@ -82,6 +90,10 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
             _ = stop.changed() => return,
             _ = ticks.tick() => {}
             () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks(|block| block.cold.is_none()) => {}
+        }
+        #[cfg(debug_assertions)]
+        if bugs.stops_at(&format!("compaction-{}", handle.shard)) {
+            continue;
         }
         let is_leader = statuses.borrow_and_update().is_leader;
         // Any cut-off may turn out to lie in the future, once the clock is corrected.

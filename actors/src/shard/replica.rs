@@ -206,7 +206,13 @@ impl Replica {
             meta: context.meta.clone(),
         };
         let healer = tokio::spawn(healer.run(stop_rx.clone()));
-        let compactor = compact(handle.clone(), context.compactor.clone(), stop_rx.clone());
+        let compactor = compact(
+            handle.clone(),
+            context.compactor.clone(),
+            stop_rx.clone(),
+            #[cfg(debug_assertions)]
+            context.bugs.clone(),
+        );
         let sealer = keep(
             handle.clone(),
             (context.head_age_max, context.meta.clone()),
