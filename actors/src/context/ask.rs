@@ -4,6 +4,8 @@
 //! example. A question without a reply may have been carried out, so each one must be harmless when it is repeated.
 mod leaders;
 mod methods;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 

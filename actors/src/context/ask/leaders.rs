@@ -120,3 +120,18 @@ impl<R> LeaderReplies<R> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::proto::{FlushReply, FlushRequest};
+
+    #[test]
+    fn a_failure_is_forgotten_once_its_node_answers() {
+        let mut all = LeaderReplies::<FlushReply>::new(BTreeSet::from([1, 2]));
+        all.note::<FlushRequest>("n1".into(), Err(PeerError::Silent));
+        all.note::<FlushRequest>("n2".into(), Err(PeerError::Silent));
+        all.note::<FlushRequest>("n2".into(), Ok(FlushReply { shards_sealed: vec![2], ..Default::default() }));
+        assert_eq!(Vec::from_iter(all.hindrances.into_keys()), ["n1"]);
+    }
+}
