@@ -112,15 +112,20 @@ pub(crate) struct Nodes {
 impl Nodes {
     /// Runs `binary` on a copy of an archive, and returns once all nodes are ready.
     pub(crate) fn start(kept: &Kept, archive: &str, binary: &Path) -> Self {
-        Self::spawn(&vec![binary; if archive == "one-node" { 1 } else { 3 }], Some((kept, archive)))
+        Self::spawn(&vec![binary; if archive == "one-node" { 1 } else { 3 }], Some((kept, archive)), &[])
     }
 
     /// Founds an empty cluster with one node of each binary, and returns once all are ready.
     pub(super) fn found(binaries: &[&Path]) -> Self {
-        Self::spawn(binaries, None)
+        Self::found_with(binaries, &[])
     }
 
-    fn spawn(binaries: &[&Path], data: Option<(&Kept, &str)>) -> Self {
+    /// Like [`Self::found`], with settings for every node.
+    pub(super) fn found_with(binaries: &[&Path], settings: &[&str]) -> Self {
+        Self::spawn(binaries, None, settings)
+    }
+
+    fn spawn(binaries: &[&Path], data: Option<(&Kept, &str)>, settings: &[&str]) -> Self {
         let (turn, dir) = (Turn::take_blocking(binaries.len()), memory_dir());
         data.inspect(|(kept, archive)| kept.unpack(archive, dir.path()));
         // The scripts honour a proxy, whose usual exceptions name 127.0.0.1 alone.
@@ -136,7 +141,7 @@ impl Nodes {
                 Some(_) => {
                     command.below(&["env", "--chdir", folder.to_str().unwrap()]).args(&["--config", "trine.toml"])
                 }
-                None => command,
+                None => command.settings(settings),
             }
         };
         let commands: Vec<_> = binaries.iter().enumerate().map(command).collect();
