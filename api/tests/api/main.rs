@@ -24,6 +24,7 @@ mod loki;
 mod loki_corpus;
 mod notifications;
 mod old_names;
+mod openapi;
 mod otlp;
 mod prom;
 mod prom_corpus;
