@@ -12,7 +12,7 @@ pub struct ViewList {
 pub struct View {
     pub id: String,
     pub name: String,
-    /// Relative to the root of the web UI.
+    /// Relative to the root of the web UI. Any client may have written it.
     pub address: String,
     /// Name of a token; empty without one.
     pub created_by: String,

@@ -18,7 +18,7 @@ pub struct AdminQuery {
     /// The node that the client asked.
     pub node: String,
     pub tenant: String,
-    /// `promql`, `logql` or `traceql`.
+    /// `promql`, `logql` or `traceql`, or the name of a report, such as `explain`.
     pub language: String,
     /// The first 4 KiB.
     pub query: String,

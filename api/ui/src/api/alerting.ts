@@ -2,37 +2,10 @@
 import { type Ask, get, send } from '../core/http';
 import { type Loaded, useLoad } from '../core/load';
 import type { Labels } from '../core/quote';
+import type { Alerting as Answer, Matcher, SentAlert as Muting, NewSilence, Silence } from './documents';
 import { EVERY_MS } from './rules';
 
-export interface Matcher {
-  name: string;
-  value: string;
-  isRegex?: boolean;
-  isEqual?: boolean;
-}
-
-export interface Silence {
-  id: string;
-  matchers: Matcher[];
-  starts_ms: number;
-  ends_ms: number;
-  created_by: string;
-  comment: string;
-}
-
-export interface Muting {
-  labels: Labels;
-  silenced_by: string[];
-  inhibited: boolean;
-}
-
-interface Answer {
-  alertmanagers: number;
-  /** Reason why alerts reach no Alertmanager, with the remedy. */
-  problem: string | null;
-  alerts: Muting[];
-  silences: Silence[];
-}
+export type { Matcher, Muting, Silence };
 
 export interface Alerting extends Answer {
   tenant: string;
@@ -58,10 +31,8 @@ export function useAlerting(everyMs = EVERY_MS): Loaded<Alerting[]> {
 export const alertingOf = ({ data }: Loaded<Alerting[]>, tenant: string): Alerting | undefined =>
   data?.find((alerting) => alerting.tenant === tenant);
 
-export const addSilence = (
-  tenant: string,
-  silence: { matchers: Matcher[]; duration_ms: number; comment: string; created_by?: string },
-) => send('POST', 'trine/v1/silences', silence, { tenant });
+export const addSilence = (tenant: string, silence: NewSilence) =>
+  send('POST', 'trine/v1/silences', silence, { tenant });
 
 export const expireSilence = (tenant: string, id: string) =>
   send('DELETE', `trine/v1/silences/${encodeURIComponent(id)}`, undefined, { tenant });

@@ -4,35 +4,9 @@ import { setClock } from '../core/clock';
 import { messageOf } from '../core/format';
 import { get, HttpError } from '../core/http';
 import { Store, useStore } from '../core/store';
+import type { Overview, Tenant as TenantFacts } from './documents';
 
-export interface TenantFacts {
-  name: string;
-  samples: number;
-  lines: number;
-  spans: number;
-  refused: { signal: string; reason: string; facts: number }[];
-  last_refusal: { time_ms: number; text: string } | null;
-}
-
-export interface Overview {
-  version: string;
-  now_ms: number;
-  ready: boolean;
-  troubles: string[];
-  require_tenant: boolean;
-  own_tenant: string;
-  default_tenant: string;
-  access: {
-    required: boolean;
-    token: string | null;
-    admin: boolean;
-    all_tenants: boolean;
-    read: boolean;
-    /** Whether the user may change rules, silences and saved views. */
-    rules: boolean;
-  };
-  tenants: TenantFacts[];
-}
+export type { Overview, TenantFacts };
 
 export interface Contact {
   /** The latest answer. It stays while the node does not answer. */

@@ -2,15 +2,9 @@
 import { urlOf } from '../core/address';
 import { get, send } from '../core/http';
 import { type Loaded, useLoad } from '../core/load';
+import type { View as SavedView, ViewList } from './documents';
 
-export interface SavedView {
-  id: string;
-  name: string;
-  /** Address below the UI's root. Any client may have written it. */
-  address: string;
-  created_by: string | null;
-  saved_ms: number;
-}
+export type { SavedView };
 
 const PATH = 'trine/v1/views';
 /** Start of the path of the page that opens a view. */
@@ -20,7 +14,7 @@ const pathOf = (id: string): string => `${PATH}/${encodeURIComponent(id)}`;
 
 export const sharedUrl = (tenant: string, id: string): string => urlOf(OPENER + encodeURIComponent(id), { tenant });
 
-export const useSavedViews = (tenant: string): Loaded<{ views: SavedView[] }> =>
+export const useSavedViews = (tenant: string): Loaded<ViewList> =>
   useLoad([tenant], ({ signal }) => get({ tenant, signal }, PATH), { everyMs: 0 });
 
 export const useSavedView = (id: string): Loaded<SavedView> =>

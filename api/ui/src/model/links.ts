@@ -1,28 +1,10 @@
 // Queries that lead from one signal to another, made of the labels that the node has found to match.
+
+import type { Label, Links, Match } from '../api/documents';
 import { attribute, type Labels, labelName, quoted, regexOf } from '../core/quote';
 import { ALL_STREAMS } from './logql';
 
-export interface Label {
-  label: string;
-  /** Whether values have the form `namespace/value`. */
-  prefixed: boolean;
-  /** Whether a label of logs belongs to the stream. Otherwise it is structured metadata. */
-  stream: boolean;
-}
-
-/** Names of one thing in the three signals, the best match first. */
-export interface Match {
-  span_attribute: string | null;
-  logs: Label[];
-  metrics: Label[];
-}
-
-export interface Links {
-  service: Match;
-  pod: Match;
-  namespace: Match;
-  trace_id: { log_field: string | null; exemplar_label: string | null };
-}
+export type { Label, Links, Match };
 
 /** The service and the pod that a span, a line or a sample comes from. */
 export interface Origin {

@@ -18,11 +18,26 @@ const NODE: TierNode = {
   fetch_bytes: 0,
   cache_bytes: 5 * GIB,
   cache_bytes_max: 8 * GIB,
+  cold_blocks: 3,
+  outline_bytes: 0,
+  borrowed_bytes: 0,
+  read_requests: 0,
+  read_bytes: 0,
   problem: null,
 };
 const SILENT: TierNode = { ...NODE, node: 'node-2', reachable: false, stored_bytes: 0, problem: 'timeout' };
 const FAILING: TierNode = { ...NODE, problem: '<b>access denied</b>' };
-const OFF: Tier = { cluster: 'c0ffee', state: 'off', folder: null, nodes: [NODE], last_sweep: null };
+const OFF: Tier = {
+  cluster: 'c0ffee',
+  state: 'off',
+  folder: null,
+  nodes: [NODE],
+  last_sweep: null,
+  backups_to: null,
+  local: {},
+  borrows_from: [],
+  pins: null,
+};
 const ON: Tier = { ...OFF, state: 'on', folder: 's3://telemetry/<i>trine</i>/c0ffee' };
 
 /** Opens the cluster page. Without a document, the route gives 404. */
@@ -48,7 +63,15 @@ export function tierTests(shop: Shop): void {
         await sees(storage, text);
       assert.equal(await storage.getByLabel('Local share of node-1').getAttribute('value'), '0.25');
 
-      const sweep = { time_ms: Date.now(), missing: 2, problem: 'no listing' };
+      const sweep = {
+        time_ms: Date.now(),
+        objects: 3,
+        bytes: GIB,
+        unused_bytes: 0,
+        deleted: 0,
+        missing: 2,
+        problem: 'no listing',
+      };
       await open(page, { ...ON, state: 'halted', nodes: [FAILING, SILENT], last_sweep: sweep });
       await sees(page.getByRole('alert'), 'trine admin tier resume --confirm-cluster c0ffee');
       for (const text of ['node-1: <b>access denied</b>', 'lacks 2 objects', 'no listing', 'no answer', '≥ 4 GiB'])

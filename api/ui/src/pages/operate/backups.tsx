@@ -1,6 +1,8 @@
 // The backups of a directory, their schedule, and the operations that make and verify them.
+
 import { useState } from 'preact/hooks';
-import { type Backup, type Backups, type Operation, useAdmin } from '../../api/admin';
+import { type Backup, type Backups, useAdmin } from '../../api/admin';
+import type { AdminOperations } from '../../api/documents';
 import { bytes, dateTime, seconds } from '../../core/format';
 import { get, HttpError, send } from '../../core/http';
 import { useAction, useLoad } from '../../core/load';
@@ -18,7 +20,7 @@ const CATALOGUE_MS = 60_000;
 
 export function BackupsPage() {
   const from = useParam('directory');
-  const all = useAdmin<{ operations: Operation[] }>('operations', OPERATIONS_MS);
+  const all = useAdmin<AdminOperations>('operations', OPERATIONS_MS);
   const operations = all.data?.operations.filter(({ kind }) => ['backup', 'verify', 'restore'].includes(kind)) ?? [];
   const ended = operations.filter(({ state }) => state !== 'running' && state !== 'paused');
   const lastBackup = ended.find(({ kind }) => kind === 'backup');

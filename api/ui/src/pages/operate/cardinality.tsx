@@ -1,5 +1,7 @@
 // Metrics and labels with the most series.
+
 import { type TenantCardinality, useAdmin } from '../../api/admin';
+import type { AdminCardinality } from '../../api/documents';
 import { here } from '../../core/address';
 import { count } from '../../core/format';
 import { useView } from '../../core/view';
@@ -36,7 +38,7 @@ export function CardinalityPage() {
 }
 
 function TenantSeries({ tenant }: { tenant: string }) {
-  const loaded = useAdmin<{ tenants: TenantCardinality[] }>('cardinality', 0, { tenant, limit: ROWS });
+  const loaded = useAdmin<AdminCardinality>('cardinality', 0, { tenant, limit: ROWS });
   return (
     <Result of={loaded}>{({ tenants }) => tenants.map((found) => <Figures key={found.tenant} found={found} />)}</Result>
   );

@@ -1,5 +1,7 @@
 // The dry run of a demotion, and the labels that are demoted.
+
 import { type Demotion, type DemotionOutcome, useAdmin } from '../../api/admin';
+import type { AdminDemotions } from '../../api/documents';
 import { change } from '../../core/address';
 import { count } from '../../core/format';
 import { send } from '../../core/http';
@@ -70,7 +72,7 @@ export function DemotionDialog({ target }: { target: Target }) {
 }
 
 export function Demotions() {
-  const loaded = useAdmin<{ demotions: Demotion[] }>('demotions', EVERY_MS);
+  const loaded = useAdmin<AdminDemotions>('demotions', EVERY_MS);
   const action = useAction();
   const restore = ({ tenant, metric, label }: Demotion) =>
     action.run(() => send('POST', `${PATH}/restore`, { tenant, metric, label }).then(reload));

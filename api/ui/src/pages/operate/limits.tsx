@@ -1,6 +1,8 @@
 // Limits of a tenant with their use, and changes of them.
+
 import { useState } from 'preact/hooks';
 import { type Limit, useAdmin } from '../../api/admin';
+import type { AdminLimits } from '../../api/documents';
 import { inUnit } from '../../core/format';
 import { send } from '../../core/http';
 import { useAction } from '../../core/load';
@@ -65,7 +67,7 @@ function Use({ limit: { used, value } }: { limit: Limit }) {
 }
 
 function TenantLimits({ tenant }: { tenant: string }) {
-  const loaded = useAdmin<{ limits: Limit[] }>('limits', EVERY_MS, { tenant });
+  const loaded = useAdmin<AdminLimits>('limits', EVERY_MS, { tenant });
   const matches = useFilter('search');
   const onlySet = useParam('only') === 'set';
   const [edited, setEdited] = useState<Limit>();

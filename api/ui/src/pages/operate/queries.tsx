@@ -1,6 +1,8 @@
 // Queries that run on any node, with a button to stop each one.
+
 import { useState } from 'preact/hooks';
 import { type RunningQuery, useAdmin } from '../../api/admin';
+import type { AdminQueries } from '../../api/documents';
 import { seconds } from '../../core/format';
 import { HttpError, send } from '../../core/http';
 import { useAction } from '../../core/load';
@@ -10,7 +12,7 @@ import { Confirm, Filter, useFilter } from '../../parts/forms';
 import { Table } from '../../parts/table';
 
 const EVERY_MS = 1000;
-const LANGUAGES = { promql: 'PromQL', logql: 'LogQL', traceql: 'TraceQL' };
+const LANGUAGES: Record<string, string> = { promql: 'PromQL', logql: 'LogQL', traceql: 'TraceQL' };
 
 /** Returns the outcome as a sentence. */
 async function stop({ id }: RunningQuery): Promise<string> {
@@ -29,13 +31,13 @@ const described = ({ query, language, tenant, node }: RunningQuery) => (
       <Text value={query} max={1000} />
     </code>
     <p class="dim">
-      <Text value={`${LANGUAGES[language]} · tenant ${tenant} · ${node}`} />
+      <Text value={`${LANGUAGES[language] ?? language} · tenant ${tenant} · ${node}`} />
     </p>
   </>
 );
 
 export function QueriesPage() {
-  const loaded = useAdmin<{ queries: RunningQuery[]; silent: string[] }>('queries', EVERY_MS);
+  const loaded = useAdmin<AdminQueries>('queries', EVERY_MS);
   const matches = useFilter('search');
   const action = useAction();
   const [outcome, setOutcome] = useState('');

@@ -1,5 +1,7 @@
 // Moves of replicas: the preview of a plan, its start, and the progress of all operations.
+
 import { type ClusterNode, type Operation, useAdmin } from '../../api/admin';
+import type { AdminOperations } from '../../api/documents';
 import { change } from '../../core/address';
 import { bytes, counted } from '../../core/format';
 import { send } from '../../core/http';
@@ -15,7 +17,7 @@ const EVERY_MS = 1000;
 export function RebalancePage() {
   const plan = useParam('plan');
   const nodes = useAdmin<ClusterNode[]>('nodes', 5 * EVERY_MS).data ?? [];
-  const all = useAdmin<{ balancing_paused: string | null; operations: Operation[] }>('operations', EVERY_MS);
+  const all = useAdmin<AdminOperations>('operations', EVERY_MS);
   const tasks = [
     ['rebalance', 'Balance the nodes'],
     ['repair', 'Replace the replicas of dead nodes'],

@@ -1,5 +1,6 @@
 // A tenant's drop rules with their counts, and the form of a new one.
-import { DROP_RULES, type DropReceipt, type DropRule } from '../../api/usage';
+import type { DropRuleList } from '../../api/documents';
+import { DROP_RULES, type DropReceipt } from '../../api/usage';
 import { count, inUnit } from '../../core/format';
 import { get } from '../../core/http';
 import { useLoad } from '../../core/load';
@@ -18,7 +19,7 @@ export const DropPage = () => (
 );
 
 function Rules() {
-  const loaded = useLoad([], (ask) => get<{ rules: DropRule[] }>(ask, DROP_RULES), { everyMs: RULES_EVERY_MS });
+  const loaded = useLoad([], (ask) => get<DropRuleList>(ask, DROP_RULES), { everyMs: RULES_EVERY_MS });
   const removal = useRemoval(DROP_RULES, 'Store this data again?');
   return (
     <Card title="Drop rules">
