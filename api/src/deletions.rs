@@ -28,7 +28,19 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/trine/v1/deletions/{id}", delete(Family::Admin, OPERATION, cancel))
 }
 
-/// Answers once no query sees the data any more.
+/// Deletes series, log lines or traces. Answers once no query sees the data any more.
+#[utoipa::path(
+    post,
+    path = "/trine/v1/deletions",
+    tag = "deletions",
+    operation_id = "request_deletion",
+    request_body = NewDeletion,
+    responses(
+        (status = 200, body = Receipt),
+        (status = 400, description = "the request or its query is not valid"),
+        (status = 409, description = "the deletion needs force, or the cluster cannot take it now")
+    )
+)]
 async fn request(call: Call) -> Outcome {
     match take(&call).await {
         Ok(receipt) => {
@@ -92,11 +104,34 @@ fn change_of(receipt: &Receipt) -> Changed {
     })
 }
 
+/// Lists the tenant's deletions with their progress.
+#[utoipa::path(
+    get,
+    path = "/trine/v1/deletions",
+    tag = "deletions",
+    operation_id = "list_deletions",
+    responses((status = 200, body = DeletionList))
+)]
 async fn list(call: Call) -> Outcome {
     reply::document(&DeletionList { deletions: call.api.deletions().requests(&call.tenant) })
 }
 
-/// Answers once queries see the data again.
+/// Cancels a deletion. Answers once queries see the data again.
+#[utoipa::path(
+    delete,
+    path = "/trine/v1/deletions/{id}",
+    tag = "deletions",
+    operation_id = "cancel_deletion",
+    params(
+        ("id" = String, Path),
+        ("force" = Option<bool>, Query, description = "Whether to try it after the period for cancelling, too.")
+    ),
+    responses(
+        (status = 204, description = "the deletion is cancelled"),
+        (status = 404, description = "the tenant has no such deletion"),
+        (status = 409, description = "the deletion can no longer be cancelled")
+    )
+)]
 async fn cancel(call: Call) -> Outcome {
     let unknown = || {
         ApiError::NotFound(format!(

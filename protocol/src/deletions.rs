@@ -2,11 +2,12 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::text::plural::counted;
 
 /// A request to delete data. An unknown field is an error, because a misspelt `dry_run` must delete nothing.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NewDeletion {
     /// `metrics`, `logs` or `traces`.
@@ -28,9 +29,10 @@ pub struct NewDeletion {
 }
 
 /// The data that a request has deleted, or that a dry run would delete.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Receipt {
     /// Null for series, for a dry run, and if nothing matches.
+    #[schema(required)]
     pub id: Option<String>,
     pub signal: String,
     pub tenant: String,
@@ -45,8 +47,10 @@ pub struct Receipt {
     /// Ids of the request that have no visible span. They are not deleted.
     pub unknown_trace_ids: Vec<String>,
     /// Null if the deletion cannot be cancelled.
+    #[schema(required)]
     pub cancel_until_ms: Option<u64>,
     /// Null if nothing matches.
+    #[schema(required)]
     pub copies: Option<Copies>,
 }
 
@@ -66,15 +70,19 @@ impl Receipt {
 }
 
 /// The counts that apply to a signal.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Amount {
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub series: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub lines: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub traces: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub spans: Option<u64>,
 }
 
@@ -98,24 +106,25 @@ impl fmt::Display for Amount {
 }
 
 /// Times by which a healthy cluster has removed the copies of deleted data, unless its settings change.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Copies {
     /// Time for the nodes' disks.
     pub disks_ms: u64,
     /// Time for the bucket and the scheduled backups, too. Null if backups do not expire.
+    #[schema(required)]
     pub last_copy_ms: Option<u64>,
     /// Copies to which these times do not apply.
     pub outside: Vec<String>,
 }
 
 /// A tenant's requests for log lines and traces, oldest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeletionList {
     pub deletions: Vec<ListedDeletion>,
 }
 
 /// A request and its progress.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ListedDeletion {
     pub id: String,
     pub signal: String,
@@ -124,10 +133,13 @@ pub struct ListedDeletion {
     pub made_ms: u64,
     pub cancel_until_ms: u64,
     /// Query of a request for log lines.
+    #[schema(required)]
     pub query: Option<String>,
     /// Hash of the query of a request for traces.
+    #[schema(required)]
     pub query_hash: Option<String>,
     /// Amount of a request for traces.
+    #[schema(required)]
     pub amount: Option<Amount>,
     /// Ids of the traces that the request still hides, with the spans that arrive for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
