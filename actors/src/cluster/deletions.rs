@@ -107,7 +107,9 @@ impl Cluster {
         let now_ms = self.time_of_change().await?;
         let meta = self.context.meta();
         let of_wait = |request: &LineDelete| self.context.clocks.time_of_wait_ms(meta.nodes_in_use(), request.made_ms);
-        let at_ms = meta.line_deletes.get(id).and_then(of_wait).unwrap_or(now_ms);
+        // No cancel window ends before a restore is confirmed.
+        let at_ms =
+            if meta.is_unconfirmed() { 0 } else { meta.line_deletes.get(id).and_then(of_wait).unwrap_or(now_ms) };
         self.change_line_delete(id, LineDeleteChange::Cancel { tenant: tenant.to_owned(), id, is_forced, at_ms }).await
     }
 

@@ -85,6 +85,9 @@ fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
     };
     let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
     outside.push("slow queries that have quoted the data, in the nodes' own logs".to_owned());
+    if meta.is_unconfirmed() && signal != Signal::Metrics {
+        outside.push("all copies, until `trine backup confirm`; a restored cluster only hides the data".to_owned());
+    }
     outside.extend(meta.lasting_backups());
     outside
         .extend(meta.tier.folder.iter().map(|folder| format!("objects in {folder} that another cluster has pinned")));

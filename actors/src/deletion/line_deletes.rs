@@ -58,7 +58,10 @@ fn wanted(meta: &MetaState) -> Vec<Work> {
         }
     }
     all.truncate(ANNOUNCING_MAX);
-    all.extend(later);
+    // The operator of a restored cluster may still cancel a request whose window has passed since the backup.
+    if !meta.is_unconfirmed() {
+        all.extend(later);
+    }
     all
 }
 
@@ -175,6 +178,28 @@ async fn apply(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::meta::Restored;
+
+    #[test]
+    fn an_unconfirmed_cluster_only_hides_and_cancels() {
+        use LineDeleteState::{Cancelled, Hidden, Hiding, Processed, Removing};
+        let mut meta = MetaState::default();
+        for (id, state) in (0_u64..).zip([Hiding, Cancelled, Removing { left: [0].into() }, Hidden, Hidden, Processed])
+        {
+            let (tenant, query) = ("t".to_owned(), id.to_string());
+            let request = LineDelete { id, tenant, query, start_ns: 1, end_ns: 2, made_ms: 10, due_ms: 20, state };
+            Arc::make_mut(&mut meta.line_deletes).adopt(request);
+        }
+        assert_eq!(wanted(&meta), [Work::Announce(0), Work::Announce(1), Work::Remove(2), Work::EndWaits]);
+        meta.restored = Some(Restored {
+            from: String::new(),
+            at_ms: 0,
+            is_confirmed: false,
+            held_tokens: Default::default(),
+            access_mode: Default::default(),
+        });
+        assert_eq!(wanted(&meta), [Work::Announce(0), Work::Announce(1)]);
+    }
 
     #[test]
     fn a_parent_is_asked_until_its_new_child_is_done() {

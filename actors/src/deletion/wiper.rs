@@ -31,8 +31,12 @@ use crate::shard::{ShardHandle, WorkError, directory, is_file_of};
 const PAUSE: Duration = Duration::from_millis(500);
 /// Each wipe waits for seals and compactions. Only a longer wait counts as a failure of the job.
 const USUAL_WAIT: Duration = Duration::from_secs(60);
-const JOB: JobSpec =
-    JobSpec { name: "wiper", owner: Owner::EveryNode, level: Level::THIRD, in_restore: InRestore::WaitsForData };
+const JOB: JobSpec = JobSpec {
+    name: "wiper",
+    owner: Owner::EveryNode,
+    level: Level::THIRD,
+    in_restore: InRestore::WaitsForConfirmation,
+};
 
 /// The reason for a wait.
 #[derive(Debug, thiserror::Error)]

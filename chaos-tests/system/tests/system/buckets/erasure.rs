@@ -232,6 +232,8 @@ async fn a_secret_leaves_a_cluster_that_is_restored_to_a_time_after_searches_for
     drop(old);
     let new = Cluster::one(&["cluster.shards=1"]).await;
     trine(&new, &format!("backup restore --from {dir} --at {before}"), 0, &[]).await;
+    trine(&new, "delete list", 0, &["hidden"]).await;
+    trine(&new, "backup confirm", 0, &[]).await;
     assert_erased(&new).await;
 }
 
