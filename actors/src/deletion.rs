@@ -15,3 +15,14 @@ pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, log: &Arc<NodeLog>)
     line_deletes::start(jobs, context.clone());
     wiper::start(jobs, context.clone(), log.clone());
 }
+
+/// Whether a test in virtual time has put a known bug back.
+#[cfg(debug_assertions)]
+fn has_bug(context: &NodeContext, name: &str) -> bool {
+    context.virtual_host.as_ref().is_some_and(|host| host.bugs().has(name))
+}
+
+#[cfg(not(debug_assertions))]
+fn has_bug(_: &NodeContext, _: &str) -> bool {
+    false
+}

@@ -13,6 +13,7 @@ use trine_store::limits::{DeleteStep, LinesStep};
 use trine_store::model::Signal;
 
 use crate::context::NodeContext;
+use crate::deletion::has_bug;
 use crate::deletion::series::{NotApplied, PATIENCE, in_shards};
 use crate::host::level::Level;
 use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Worker};
@@ -132,10 +133,13 @@ async fn remove(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
     let meta = context.meta();
     let Some(request) = meta.line_deletes.get(id) else { return Ok(()) };
     let LineDeleteState::Removing { left } = &request.state else { return Ok(()) };
-    let still = apply(context, request, DeleteStep::Remove, left.clone()).await?;
-    if !still.is_empty() && !is_progress(left, &still) {
-        return Ok(());
-    }
+    let ask = |shards: BTreeSet<u32>| apply(context, request, DeleteStep::Remove, shards);
+    let progress = if has_bug(context, "early-processed") {
+        Some(ask(left.clone()).await?)
+    } else {
+        poll(left, all_shards(&meta), ask).await?
+    };
+    let Some(still) = progress else { return Ok(()) };
     let to = if !still.is_empty() {
         LineDeleteState::Removing { left: still }
     } else if request.signal() == Signal::Traces {
@@ -145,6 +149,22 @@ async fn remove(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
         LineDeleteState::Processed
     };
     record(context, id, to).await
+}
+
+/// Returns the shards that are left, if they have become fewer. `ask` names those that still remove, children included.
+async fn poll<F: Future<Output = Result<BTreeSet<u32>, NotApplied>>>(
+    left: &BTreeSet<u32>,
+    all: BTreeSet<u32>,
+    ask: impl Fn(BTreeSet<u32>) -> F,
+) -> Result<Option<BTreeSet<u32>>, NotApplied> {
+    let still = ask(left.clone()).await?;
+    if !still.is_empty() {
+        return Ok(is_progress(left, &still).then_some(still));
+    }
+    // The list may lack a busy shard. A late command from before a split takes the child off it, and a shard that was
+    // done may have a new leader or child that is behind. So only an answer of all shards ends the removal.
+    let is_done = *left == all || ask(all).await?.is_empty();
+    Ok(is_done.then_some(still))
 }
 
 async fn record(context: &NodeContext, id: u64, to: LineDeleteState) -> Result<(), NotApplied> {
@@ -199,6 +219,20 @@ mod tests {
             access_mode: Default::default(),
         });
         assert_eq!(wanted(&meta), [Work::Announce(0), Work::Announce(1)]);
+    }
+
+    #[tokio::test]
+    async fn a_removal_waits_for_a_child_that_its_list_has_lost() {
+        let set = |shards: &[u32]| shards.iter().copied().collect::<BTreeSet<u32>>();
+        for (left, busy, expected) in [
+            (set(&[]), set(&[2]), None),
+            (set(&[1]), set(&[2]), None),
+            (set(&[0, 1]), set(&[1, 2]), Some(set(&[1]))),
+            (set(&[1]), set(&[]), Some(set(&[]))),
+        ] {
+            let ask = |shards: BTreeSet<u32>| std::future::ready(Ok::<_, NotApplied>(&shards & &busy));
+            assert_eq!(poll(&left, set(&[0, 1, 2]), ask).await.unwrap(), expected, "left {left:?}, busy {busy:?}");
+        }
     }
 
     #[test]
