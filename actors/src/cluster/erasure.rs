@@ -2,6 +2,7 @@
 use trine_store::model::Signal;
 
 use super::Cluster;
+use crate::host::level::Level;
 use crate::meta::{LineDelete, MetaState, Setting};
 
 /// Allowance for the seals, purges and removals around the rewrite of blocks.
@@ -85,6 +86,14 @@ fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
     };
     let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
     outside.push("slow queries that have quoted the data, in the nodes' own logs".to_owned());
+    if meta.level < Level::FOURTH && signal != Signal::Metrics {
+        let missed = if signal == Signal::Logs {
+            "lines that a node keeps just as it fails"
+        } else {
+            "hidden or expired traces on nodes of 0.3.0"
+        };
+        outside.push(format!("{missed}; repeat the deletion once the upgrade is finalised"));
+    }
     if meta.is_unconfirmed() && signal != Signal::Metrics {
         outside.push("all copies, until `trine backup confirm`; a restored cluster only hides the data".to_owned());
     }

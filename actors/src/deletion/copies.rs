@@ -1,28 +1,38 @@
 //! Keeps copies into a companion from bringing deleted data back (ADR 0053).
 //!
 //! A request hides all copies, and removes those that are written before its removal begins. So hidden data is copied while its
-//! request can be cancelled, and only a write at the end of the cancel window needs care. Its writer may die just then, so
-//! replicas also look for late copies of traces.
+//! request can be cancelled, and only a write at the end of the cancel window needs care. The removal outwaits its lease.
+//! A leader of 0.3.0 does not, so the writer also repeats such a removal, and replicas look for late copies of traces.
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::{Instant, timeout_at};
 use tracing::{error, warn};
 use trine_store::memory::Account;
 use trine_store::model::tenant::Companion;
 use trine_store::rows::{self, RowsView};
 
 use crate::context::NodeContext;
+use crate::deletion::{has_bug, lease};
 use crate::error::chain;
 use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
 
 /// No write begins so shortly before the end of a cancel window.
 const MARGIN_MS: u64 = 10_000;
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// Time for which a writer tries to repeat a removal. It copies nothing meanwhile, which bounds the number of repeats.
+const REPEAT_PATIENCE: Duration = Duration::from_secs(60);
 
-/// The data must be read again.
+/// The reason why the data must be read again.
 #[derive(Debug, thiserror::Error)]
-#[error("the tenant is deleting data; try again in a moment")]
-pub(crate) struct Overtaken;
+pub(crate) enum NotCopied {
+    #[error("the tenant is deleting data; try again in a moment")]
+    Overtaken,
+    #[error("copies must know all deletions, and the metadata's leader does not answer; see `trine admin status`")]
+    NoLease,
+    #[error("the shards have not stored the copies in time; see `trine admin status`")]
+    Late,
+}
 
 /// The meaning of a request for a copy.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,21 +93,25 @@ impl CopyGuard {
     }
 
     /// Fails if a request has come or changed since the read began.
-    fn check(&self, context: &NodeContext) -> Result<(), Overtaken> {
+    pub(crate) fn check(&self, context: &NodeContext) -> Result<(), NotCopied> {
         let (meta, now_ms) = (context.meta(), context.clocks.trusted_ms());
         let is_overtaken = meta.line_deletes.requests().iter().any(|request| self.is_overtaken_by(request, now_ms));
-        if is_overtaken { Err(Overtaken) } else { Ok(()) }
+        if is_overtaken && !has_bug(context, "no-copy-guard") { Err(NotCopied::Overtaken) } else { Ok(()) }
     }
 
-    /// Runs a write into the companion. A removal that begins during the write is repeated for the companion.
-    pub(crate) async fn write<F: Future>(&self, context: &Arc<NodeContext>, write: F) -> Result<F::Output, Overtaken> {
-        self.check(context)?;
-        let outcome = write.await;
-        // A removal overtakes only the writes that are under way, so these tasks are few.
-        for request in self.repeats(&context.meta(), context.clocks.trusted_ms()) {
-            tokio::spawn(repeat(context.clone(), request));
+    /// Runs a write into the companion under a lease, which also covers a caller that is dropped or dies.
+    pub(crate) async fn write<F: Future>(&self, context: &NodeContext, write: F) -> Result<F::Output, NotCopied> {
+        if has_bug(context, "no-copy-guard") {
+            return Ok(write.await);
         }
-        self.check(context).map(|()| outcome)
+        let lease_end = lease::take(context).await.ok_or(NotCopied::NoLease)?;
+        self.check(context)?;
+        let outcome = timeout_at(lease_end, write).await;
+        for request in self.repeats(&context.meta(), context.clocks.trusted_ms()) {
+            repeat(context, &request).await;
+        }
+        self.check(context)?;
+        outcome.map_err(|_| NotCopied::Late)
     }
 
     /// The requests that must be repeated.
@@ -108,8 +122,8 @@ impl CopyGuard {
 }
 
 /// Repeats a request for the companion. A retry is safe, because the metadata takes an id only once.
-async fn repeat(context: Arc<NodeContext>, first: LineDelete) {
-    let command = Command::ChangeLineDeletes(LineDeleteChange::Request(repeat_of(&first)));
+async fn repeat(context: &NodeContext, first: &LineDelete) {
+    let command = Command::ChangeLineDeletes(LineDeleteChange::Request(repeat_of(first)));
     let submitted = submit_while_listed(first.id, || context.meta(), || context.meta_command(&command));
     if context.unless_stopped(submitted).await != Some(true) {
         error!(
@@ -120,13 +134,16 @@ async fn repeat(context: Arc<NodeContext>, first: LineDelete) {
     }
 }
 
-/// Retries until the request `id` is cancelled or forgotten. Returns whether a try succeeded.
+/// Retries for [`REPEAT_PATIENCE`], or until the request `id` is cancelled or forgotten. Returns whether a try succeeded.
 async fn submit_while_listed<T, F: Future<Output = Result<T, meta::Error>>>(
     id: u64,
     mut meta: impl FnMut() -> Arc<MetaState>,
     mut submit: impl FnMut() -> F,
 ) -> bool {
-    while meta().line_deletes.get(id).is_some_and(|first| first.state != LineDeleteState::Cancelled) {
+    let deadline = Instant::now() + REPEAT_PATIENCE;
+    while Instant::now() < deadline
+        && meta().line_deletes.get(id).is_some_and(|first| first.state != LineDeleteState::Cancelled)
+    {
         match submit().await {
             Ok(_) => return true,
             Err(cause) => warn!(id, error = chain(&cause), "a deletion of kept copies was not taken, retrying"),
@@ -195,6 +212,17 @@ mod tests {
             let is_taken = submit_while_listed(0, || metas.next().unwrap(), submit).await;
             assert_eq!((is_taken, answers.len()), expected);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_retries_of_a_repeat_have_a_bound() {
+        let mut tries = 0_u64;
+        let submit = || {
+            tries += 1;
+            std::future::ready(Err::<(), _>(meta::Error::Late))
+        };
+        assert!(!submit_while_listed(0, || Arc::new(meta(&[Processed])), submit).await);
+        assert_eq!(tries, REPEAT_PATIENCE.as_secs() / RETRY_PAUSE.as_secs());
     }
 
     #[test]

@@ -14,6 +14,7 @@ use trine_store::model::Signal;
 
 use crate::context::NodeContext;
 use crate::deletion::has_bug;
+use crate::deletion::lease::LEASES_OVER;
 use crate::deletion::series::{NotApplied, PATIENCE, in_shards};
 use crate::host::level::Level;
 use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Worker};
@@ -45,7 +46,11 @@ enum Work {
 }
 
 pub(super) fn start(jobs: &Jobs, context: Arc<NodeContext>) {
-    jobs.each_with(JOB, |now| wanted(&now.meta), move |work| Task { context: context.clone(), work });
+    jobs.each_with(
+        JOB,
+        |now| wanted(&now.meta),
+        move |work| Task { context: context.clone(), work, has_outwaited_copies: false },
+    );
 }
 
 fn wanted(meta: &MetaState) -> Vec<Work> {
@@ -69,6 +74,8 @@ fn wanted(meta: &MetaState) -> Vec<Work> {
 struct Task {
     context: Arc<NodeContext>,
     work: Work,
+    /// A new leader waits again, because it does not know the time at which the removal was recorded.
+    has_outwaited_copies: bool,
 }
 
 impl Worker for Task {
@@ -76,7 +83,14 @@ impl Worker for Task {
         sleep(TICK).await;
         match self.work {
             Work::Announce(id) => advance(&self.context, id).await?,
-            Work::Remove(id) => remove(&self.context, id).await?,
+            Work::Remove(id) => {
+                if !self.has_outwaited_copies {
+                    // A shard that is down must not hold up the removal in the others, so this is tried once.
+                    self.has_outwaited_copies = true;
+                    outwait_copies(&self.context, id).await?;
+                }
+                remove(&self.context, id).await?;
+            }
             Work::EndWaits => end_waits(&self.context).await?,
         }
         Ok(Next::Now)
@@ -126,6 +140,20 @@ fn is_due(context: &NodeContext, meta: &MetaState, request: &LineDelete) -> bool
 fn is_wiped(meta: &MetaState, request: &LineDelete) -> bool {
     meta.line_deletes.open_repeats(request).next().is_none()
         && !meta.nodes.keys().any(|node| meta.awaits_wipe(request, *node))
+}
+
+/// Returns once no copy of the request's data is on its way. Writers with later leases leave that data out.
+async fn outwait_copies(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
+    let meta = context.meta();
+    let Some(request) = meta.line_deletes.get(id) else { return Ok(()) };
+    let LineDeleteState::Removing { left } = &request.state else { return Ok(()) };
+    // The metadata has this mark before a tenant's first copy.
+    if meta.savings.of(&request.tenant).is_some_and(|own| own.has_kept) && !has_bug(context, "late-copies") {
+        sleep(LEASES_OVER).await;
+        // A stalled leader may not have read a write yet. This entry changes nothing, and lets that write go first.
+        apply(context, request, DeleteStep::Hide, left.clone()).await?;
+    }
+    Ok(())
 }
 
 /// Has the shards begin a removal, and records their progress.

@@ -274,6 +274,9 @@ impl<'a> Job<'a> {
     async fn write(&mut self) -> Result<()> {
         let Copier { context, router, ledger, .. } = self.copier;
         let parts = std::mem::take(&mut self.parts);
+        if parts.is_empty() {
+            return self.guard.check(context).map_err(passing);
+        }
         let mut tries = 1;
         loop {
             let write = async {
