@@ -245,6 +245,21 @@ impl LineDeletes {
         Ok(())
     }
 
+    /// Whether a request repeats one that has not begun its removal. That one covers all copies, or is cancelled.
+    fn is_needless_repeat(&self, new: &LineDelete) -> bool {
+        use LineDeleteState::{Cancelled, Hidden, Hiding};
+        let has_begun = |first: &LineDelete| !matches!(first.state, Hiding | Hidden | Cancelled);
+        matches!(Companion::split(&new.tenant), Some((_, Companion::Kept)))
+            && !self.requests.iter().any(|first| new.is_repeat_of(first) && has_begun(first))
+    }
+
+    fn cancel_repeats(&mut self, id: u64) {
+        let Some(first) = self.get(id).cloned() else { return };
+        for repeat in self.requests.iter_mut().filter(|other| other.is_in_shards() && other.is_repeat_of(&first)) {
+            repeat.state = LineDeleteState::Cancelled;
+        }
+    }
+
     fn advance(&mut self, id: u64, to: LineDeleteState) {
         use LineDeleteState::{Hidden, Hiding, Processed, Removing, Wiping};
         let Some(request) = self.requests.iter_mut().find(|request| request.id == id) else { return };
@@ -307,8 +322,14 @@ impl MetaState {
         }
         let table = Arc::make_mut(&mut self.line_deletes);
         match change {
+            LineDeleteChange::Request(new) if self.level >= Level::FOURTH && table.is_needless_repeat(&new) => {}
             LineDeleteChange::Request(new) => table.request(new)?,
-            LineDeleteChange::Cancel { tenant, id, is_forced, at_ms } => table.cancel(&tenant, id, is_forced, at_ms)?,
+            LineDeleteChange::Cancel { tenant, id, is_forced, at_ms } => {
+                table.cancel(&tenant, id, is_forced, at_ms)?;
+                if self.level >= Level::FOURTH {
+                    table.cancel_repeats(id);
+                }
+            }
             LineDeleteChange::Advance { id, to } => table.advance(id, to),
             LineDeleteChange::Forget { id } => {
                 table.requests.retain(|request| request.id != id || request.state != LineDeleteState::Cancelled);
@@ -443,6 +464,30 @@ mod tests {
             table.adopt(LineDelete { state, ..first.clone() });
             table.adopt_repeat(LineDelete { id: 2, tenant: Companion::Kept.of("t"), state: Processed, ..first });
             assert_eq!(table.get(2).unwrap().state, expected);
+        }
+    }
+
+    #[test]
+    fn no_repeat_carries_out_a_cancelled_request_from_level_4_on() {
+        let repeat = |id| LineDeleteChange::Request(request(id, &Companion::Kept.of("t"), 1));
+        for (level, expected) in
+            [(Level::THIRD, vec![(2, Hiding), (3, Hiding), (4, Hiding)]), (Level::FOURTH, vec![(3, Cancelled)])]
+        {
+            let mut meta = MetaState { level, ..MetaState::default() };
+            for change in [
+                LineDeleteChange::Request(request(1, "t", 1)),
+                LineDeleteChange::Advance { id: 1, to: Hidden },
+                repeat(2),
+                LineDeleteChange::Advance { id: 1, to: removing([0]) },
+                repeat(3),
+                LineDeleteChange::Cancel { tenant: "t".to_owned(), id: 1, is_forced: true, at_ms: 21 },
+                LineDeleteChange::Forget { id: 1 },
+                repeat(4),
+            ] {
+                meta.change_line_deletes(change).unwrap();
+            }
+            let left: Vec<_> = meta.line_deletes.requests().iter().map(|one| (one.id, one.state.clone())).collect();
+            assert_eq!(left, expected);
         }
     }
 
