@@ -61,7 +61,7 @@ async fn take(call: &Call) -> Result<Receipt, ApiError> {
         return Err(ApiError::BadRequest(format!("a deletion takes no parameters; send a document like {EXAMPLE}")));
     }
     let new: NewDeletion = parse_like(&call.body, "a deletion", EXAMPLE)?;
-    let Found { target, receipt } = find::find(call, &new).await?;
+    let Found { target, receipt, exceptions } = find::find(call, &new).await?;
     if receipt.is_empty() && !new.expired {
         return Ok(receipt);
     }
@@ -76,9 +76,7 @@ async fn take(call: &Call) -> Result<Receipt, ApiError> {
     let signal = target.signal();
     let id = if new.dry_run { None } else { carry_out(call, target, new.query.as_deref()).await? };
     let (cancel_until_ms, mut copies) = call.api.deletions().outlook(&call.tenant, signal, id).await;
-    if !receipt.unknown_trace_ids.is_empty() && !new.expired {
-        copies.outside.push("expired spans of the ids that were not found; add --expired for these".to_owned());
-    }
+    copies.outside.extend(exceptions);
     Ok(Receipt { id: id.map(id_text), cancel_until_ms, copies: Some(copies), ..receipt })
 }
 

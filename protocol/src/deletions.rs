@@ -24,7 +24,7 @@ pub struct NewDeletion {
     pub force: bool,
     /// Whether to delete as many traces as one request holds, if the query matches more.
     pub in_parts: bool,
-    /// Whether to rewrite the blocks for the sake of expired lines or spans, even if nothing else matches.
+    /// Whether to delete expired data, on the disks and after a restore, even if nothing else matches.
     pub expired: bool,
 }
 
@@ -44,7 +44,7 @@ pub struct Receipt {
     pub has_more: bool,
     pub needs_force: bool,
     pub trace_ids: Vec<String>,
-    /// Ids of the request that have no visible span. They are not deleted.
+    /// Ids of the request that have no span. Only a request with `expired` covers them.
     pub unknown_trace_ids: Vec<String>,
     /// Null if the deletion cannot be cancelled.
     #[schema(required)]

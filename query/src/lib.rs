@@ -8,6 +8,7 @@
 //! promql logql traceql             the languages
 //! across explain                   filters across signals; differences from the time before
 //! keep                             copies of kept traces and their lines
+//! reveal                           hidden data, for the search of a deletion
 //! usage                            the data that a query may read
 //! rules targets                    rule groups and alerts; the states of scrape targets
 //! savings                          keep rules and drop rules
@@ -38,6 +39,7 @@ pub mod memory;
 pub mod panics;
 mod parallel;
 pub mod promql;
+pub mod reveal;
 pub mod rules;
 mod run;
 pub mod savings;

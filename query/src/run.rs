@@ -7,7 +7,7 @@ use trine_store::shard::ShardView;
 use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits, Language, Sink, cutoff};
 use crate::scatter::{Item, ShardAnswer};
-use crate::{logql, memory, promql, traceql};
+use crate::{logql, memory, promql, reveal, traceql};
 
 /// Runs a fragment over the views of one node's shards. Synchronous: call it on the read pool. Frames are at most about
 /// 1 MiB each and charged until they are dropped; the order of frames is the language's own.
@@ -22,6 +22,8 @@ pub fn run_fragment(
     let _running = limits.memory.charge(memory::FRAGMENT_BYTES)?;
     crate::panics::provoke("fragment", &fragment.payload);
     let limits = &*limits.for_fragment(fragment)?;
+    let revealed = reveal::views(fragment, shards)?;
+    let shards = revealed.as_deref().unwrap_or(shards);
     let mut held = |frame: Bytes| sink(memory::hold(&limits.memory, frame)?);
     match fragment.language {
         Language::PromQl => promql::local::run(&fragment.payload, tenant, shards, limits, &mut held),

@@ -32,10 +32,14 @@ impl FoundTraces {
         if ids.len() > DeleteTraces::IDS_MAX {
             return Err(LineDeleteError::TraceCount { count: ids.len() });
         }
-        let query_hash = query.map(|query| blake3::hash(format!("{id:016x}{query}").as_bytes()).to_string());
+        let query_hash = query.map(|query| salted_hash(id, query));
         let range_ns = (first_ns.saturating_sub(MARGIN_NS), last_ns.saturating_add(MARGIN_NS));
         Ok((DeleteTraces { ids, spans, query_hash }.text(), range_ns))
     }
+}
+
+fn salted_hash(id: u64, query: &str) -> String {
+    blake3::hash(format!("{id:016x}{query}").as_bytes()).to_string()
 }
 
 /// Failure to delete log lines or traces, or to cancel that.
@@ -122,11 +126,23 @@ impl Cluster {
         (own.cloned().collect(), meta.shards.len())
     }
 
-    /// The same for log lines alone.
+    /// The requests for log lines alone.
     pub fn line_deletes(&self, tenant: &str) -> (Vec<LineDelete>, usize) {
         let (mut requests, shards_count) = self.delete_requests(tenant);
         requests.retain(|request| request.signal() == Signal::Logs);
         (requests, shards_count)
+    }
+
+    /// The ids of a tenant's open requests that a query has filled with traces.
+    pub fn full_parts(&self, tenant: &str, query: &str) -> Vec<u64> {
+        let is_part = |request: &&LineDelete| {
+            request.tenant == tenant
+                && !matches!(request.state, LineDeleteState::Cancelled | LineDeleteState::Processed)
+                && request.traces().is_some_and(|traces| {
+                    traces.ids.len() == DeleteTraces::IDS_MAX && traces.query_hash == Some(salted_hash(request.id, query))
+                })
+        };
+        self.context.meta().line_deletes.requests().iter().filter(is_part).map(|request| request.id).collect()
     }
 
     async fn time_of_change(&self) -> Result<u64, LineDeleteError> {

@@ -29,6 +29,9 @@ pub trait Deletions: Send + Sync + 'static {
     /// Returns the tenant's requests to delete log lines or traces, oldest first.
     fn requests(&self, tenant: &str) -> Vec<ListedDeletion>;
 
+    /// Returns the ids of the tenant's open requests that this query has filled with traces.
+    fn full_parts(&self, tenant: &str, query: &str) -> Vec<u64>;
+
     /// Returns the end of a request's cancel window in Unix ms, and the copies of its data. Without an id, the answer is
     /// for a request that is made now.
     async fn outlook(&self, tenant: &str, signal: Signal, id: Option<u64>) -> (Option<u64>, Copies);

@@ -1,11 +1,17 @@
 //! Checks a deletion, and counts the data that it matches. Every shard must answer.
-use trine_protocol::deletions::{Amount, NewDeletion, Receipt};
+//!
+//! The search includes hidden data, because a cancellation or a longer retention would bring it back.
+use std::collections::BTreeSet;
+
+use trine_protocol::deletions::{Amount, NewDeletion, Receipt, id_text};
 use trine_query::fragment::filter::refuse_in;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::local::check_deletion;
 use trine_query::logql::{self, Direction, LogInstant, LogValue};
 use trine_query::promql;
+use trine_query::reveal::Reveal;
 use trine_query::scatter::QueryContext;
+use trine_query::traceql::refuse_filters;
 use trine_store::index::Matcher;
 use trine_store::model::Signal;
 use trine_store::model::tenant::Companion;
@@ -26,6 +32,10 @@ const QUERY_BYTES_MAX: usize = 64 << 10;
 const TIME_MS_MIN: i64 = 100_000_000_000;
 const TIME_MS_MAX: i64 = 9_000_000_000_000;
 const MS_NS: i64 = 1_000_000;
+
+// A restore repeats the ids of a deletion of traces, and not its query.
+const EXPIRED_SPANS: &str = "expired spans, which a restore of an earlier time may show; add --expired for these";
+const ONLY_IN_BACKUPS: &str = "matching traces that only backups still have; repeat the deletion after a restore";
 
 /// The data to delete. Ranges include both ends.
 pub(super) enum Target {
@@ -48,6 +58,8 @@ impl Target {
 pub(super) struct Found {
     pub(super) target: Target,
     pub(super) receipt: Receipt,
+    /// The matching data that the target may lack, for people.
+    pub(super) exceptions: Vec<String>,
 }
 
 fn bad(text: impl Into<String>) -> ApiError {
@@ -60,7 +72,6 @@ pub(super) async fn find(call: &Call, new: &NewDeletion) -> Result<Found, ApiErr
     let kept = has_kept.then(|| QueryContext { tenant: Companion::Kept.of(&call.tenant).into(), ..ctx.clone() });
     let both = [Some(&ctx), kept.as_ref()];
     let mut found = match new.signal.as_str() {
-        "metrics" if new.expired => return Err(bad("--expired applies only to logs and traces")),
         "metrics" => series(call, &ctx, new).await?,
         "logs" => lines(call, both, new).await?,
         "traces" if new.trace_ids.is_empty() => traces_by_query(call, both, new).await?,
@@ -110,7 +121,7 @@ async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Fo
     let series = promql::series(&call.scatter(), ctx, sets, range_ms.0, range_ms.1, 0).await?.value.len() as u64;
     let amount = Amount { series: Some(series), ..Amount::default() };
     let receipt = Receipt { amount, needs_force: series > SERIES_UNFORCED_MAX, ..Receipt::default() };
-    Ok(Found { target: Target::Series { matchers, range_ms }, receipt })
+    Ok(Found { target: Target::Series { matchers, range_ms }, receipt, exceptions: Vec::new() })
 }
 
 async fn lines(call: &Call, [own, kept]: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
@@ -129,12 +140,13 @@ async fn lines(call: &Call, [own, kept]: Both<'_>, new: &NewDeletion) -> Result<
     let amount = Amount { lines: Some(lines), ..Amount::default() };
     let needs_force = lines.max(kept_copies) > LINES_UNFORCED_MAX;
     let receipt = Receipt { amount, kept_copies, needs_force, ..Receipt::default() };
-    Ok(Found { target: Target::Lines { query, range_ns }, receipt })
+    Ok(Found { target: Target::Lines { query, range_ns }, receipt, exceptions: Vec::new() })
 }
 
 async fn sum(call: &Call, ctx: Option<&QueryContext>, count: &LogInstant) -> Result<u64, ApiError> {
     let Some(ctx) = ctx else { return Ok(0) };
-    let LogValue::Vector(sums) = logql::instant(&call.scatter(), ctx, count).await?.value else {
+    let scatter = Reveal::default().scatter(call.scatter());
+    let LogValue::Vector(sums) = logql::instant(&scatter, ctx, count).await?.value else {
         return Err(ApiError::Internal("the count of lines is no vector".to_owned()));
     };
     Ok(sums.first().map_or(0, |sum| sum.value as u64))
@@ -142,18 +154,36 @@ async fn sum(call: &Call, ctx: Option<&QueryContext>, count: &LogInstant) -> Res
 
 async fn traces_by_query(call: &Call, both: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
     let range_ns = in_ns(range_ms(new, TIME_MS_MAX)?);
-    let mut matches = traces::search(call, both, query_of(new)?, range_ns).await?;
+    let query = query_of(new)?;
+    if call.api.has_filters() {
+        refuse_filters(query, "a deletion")?;
+    }
+    // Each part must pass over the traces of the parts before it. Their hashes are those of the untrimmed query.
+    let parts = match &new.query {
+        Some(query) if new.in_parts => call.api.deletions().full_parts(&call.tenant, query),
+        _ => Vec::new(),
+    };
+    let scatter = Reveal { obeyed: parts.clone(), expired_spans: new.expired }.scatter(call.scatter());
+    let mut matches = traces::search(&scatter, both, query, range_ns).await?;
     let has_more = matches.cut(new.in_parts)?;
     let needs_force = matches.spans.len() > TRACES_UNFORCED_MAX;
+    let ids = matches.ids();
     // Only a real deletion needs the times of all spans.
     if !new.dry_run && (new.force || !needs_force) {
-        matches = traces::look_up(call, both, &matches.ids()).await?;
+        matches = traces::look_up(&scatter, both, &ids).await?;
     }
-    // No search finds expired spans, so the last part rewrites all blocks of the range.
-    if !has_more || matches.spans.is_empty() {
+    // The last part rewrites all blocks of the range, for the sake of expired spans. So does a part with a trace that
+    // has gone since the search, because a backup may have that trace at any time of the range.
+    if !has_more || matches.spans.len() < ids.len() {
         matches.widen(range_ns);
     }
-    Ok(found_of(&matches, Receipt { needs_force, has_more, ..Receipt::default() }))
+    let mut found = found_of(new, &matches, ids, Receipt { needs_force, has_more, ..Receipt::default() });
+    found.exceptions.push(ONLY_IN_BACKUPS.to_owned());
+    if !parts.is_empty() {
+        let parts: Vec<String> = parts.into_iter().map(id_text).collect();
+        found.exceptions.push(format!("the traces of earlier parts, if you cancel these: {}", parts.join(", ")));
+    }
+    Ok(found)
 }
 
 async fn traces_by_id(call: &Call, both: Both<'_>, new: &NewDeletion) -> Result<Found, ApiError> {
@@ -161,19 +191,26 @@ async fn traces_by_id(call: &Call, both: Both<'_>, new: &NewDeletion) -> Result<
         return Err(bad("trace ids name whole traces; leave out the query, the start and the end"));
     }
     let ids = traces::parse_ids(&new.trace_ids)?;
-    let mut matches = traces::look_up(call, both, &ids).await?;
-    if new.expired {
-        matches.widen(in_ns((0, TIME_MS_MAX)));
-    }
+    let scatter = Reveal { expired_spans: new.expired, ..Reveal::default() }.scatter(call.scatter());
+    let mut matches = traces::look_up(&scatter, both, &ids).await?;
     let unknown_trace_ids = ids.difference(&matches.ids()).map(hex::encode).collect();
-    Ok(found_of(&matches, Receipt { unknown_trace_ids, ..Receipt::default() }))
+    let receipt = Receipt { unknown_trace_ids, ..Receipt::default() };
+    if !new.expired {
+        return Ok(found_of(new, &matches, matches.ids(), receipt));
+    }
+    // A backup may have the unknown traces, at any time.
+    matches.widen(in_ns((0, TIME_MS_MAX)));
+    Ok(found_of(new, &matches, ids, receipt))
 }
 
-fn found_of(matches: &Matches, rest: Receipt) -> Found {
+/// The request gets all `ids`, and the receipt those with spans.
+fn found_of(new: &NewDeletion, matches: &Matches, ids: BTreeSet<[u8; 16]>, rest: Receipt) -> Found {
+    debug_assert!(matches.spans.keys().all(|id| ids.contains(id)), "a receipt names only deleted traces");
     let spans: u64 = matches.spans.values().map(|&[own, kept]| own.max(kept)).sum();
     let kept_copies: u64 = matches.spans.values().map(|&[_, kept]| kept).sum();
-    let ids = matches.ids();
-    let (amount, trace_ids) = (Amount::of_traces(ids.len(), spans), ids.iter().map(hex::encode).collect());
+    let amount = Amount::of_traces(matches.spans.len(), spans);
+    let trace_ids = matches.spans.keys().map(hex::encode).collect();
     let target = Target::Traces(FoundTraces { ids, spans, range_ns: matches.range_ns });
-    Found { target, receipt: Receipt { amount, kept_copies, trace_ids, ..rest } }
+    let exceptions = if new.expired { Vec::new() } else { vec![EXPIRED_SPANS.to_owned()] };
+    Found { target, receipt: Receipt { amount, kept_copies, trace_ids, ..rest }, exceptions }
 }

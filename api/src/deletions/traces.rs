@@ -1,13 +1,13 @@
 //! Resolves the query or the ids of a deletion to the traces of a tenant and of its kept companion.
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::{StreamExt, stream};
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::traceql::{self, SearchQuery, SearchRequest};
 use trine_store::limits::DeleteTraces;
 
 use crate::error::ApiError;
-use crate::request::call::Call;
 use crate::tempo::trace_id_of;
 
 const IDS_MAX: usize = DeleteTraces::IDS_MAX;
@@ -68,14 +68,11 @@ impl Matches {
 
 /// Finds all traces that match, or more than a request holds.
 pub(super) async fn search(
-    call: &Call,
+    scatter: &Arc<dyn Scatter>,
     both: Both<'_>,
     query: &str,
     range_ns: (i64, i64),
 ) -> Result<Matches, ApiError> {
-    if call.api.has_filters() {
-        traceql::refuse_filters(query, "a deletion")?;
-    }
     let query = SearchQuery::TraceQl(query.to_owned());
     let request =
         SearchRequest { query, start_ns: range_ns.0, end_ns: range_ns.1, limit: IDS_MAX + 1, spans_per_set: 1 };
@@ -83,7 +80,7 @@ pub(super) async fn search(
     for side in [0_usize, 1] {
         // Months of kept traces would make each part rewrite months of blocks.
         let Some(ctx) = both[side].filter(|_| matches.spans.len() <= IDS_MAX) else { break };
-        let hits = traceql::search(&call.scatter(), ctx, &request).await?.traces;
+        let hits = traceql::search(scatter, ctx, &request).await?.traces;
         for hit in hits {
             let spans: u64 = hit.service_stats.values().map(|stats| u64::from(stats.span_count)).sum();
             matches.spans.entry(hit.trace_id).or_default()[side] = spans;
@@ -93,11 +90,11 @@ pub(super) async fn search(
 }
 
 /// Reads each trace whole, and leaves out the ids without spans.
-pub(super) async fn look_up(call: &Call, both: Both<'_>, ids: &BTreeSet<[u8; 16]>) -> Result<Matches, ApiError> {
+pub(super) async fn look_up(scatter: &Arc<dyn Scatter>, both: Both<'_>, ids: &BTreeSet<[u8; 16]>) -> Result<Matches, ApiError> {
     let mut matches = Matches::new();
     for side in [0_usize, 1] {
         let Some(ctx) = both[side] else { break };
-        let lookup = |id: [u8; 16]| async move { (id, traceql::trace_by_id(&call.scatter(), ctx, id).await) };
+        let lookup = |id: [u8; 16]| async move { (id, traceql::trace_by_id(scatter, ctx, id).await) };
         let mut answers = stream::iter(ids.clone()).map(lookup).buffer_unordered(LOOKUPS_AT_ONCE);
         while let Some((id, answer)) = answers.next().await {
             for span in answer?.spans {

@@ -158,6 +158,10 @@ impl Deletions for Cluster {
         Vec::new()
     }
 
+    fn full_parts(&self, _: &str, _: &str) -> Vec<u64> {
+        Vec::new()
+    }
+
     async fn outlook(&self, _: &str, _: Signal, _: Option<u64>) -> (Option<u64>, Copies) {
         (None, Copies::default())
     }

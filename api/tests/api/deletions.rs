@@ -93,7 +93,7 @@ async fn unknown_ids_are_named_and_the_others_deleted() {
     accepted(&client, json!({"signal": "traces", "trace_ids": ["b"], "expired": true})).await;
     let deleted = client.cluster.deleted_traces.lock().unwrap();
     let requests: Vec<_> = deleted.iter().map(|found| (found.ids.len(), found.range_ns.0)).collect();
-    assert_eq!(requests, [(1, now_ns() - 10), (0, 0)]);
+    assert_eq!(requests, [(1, now_ns() - 10), (1, 0)], "a restore may bring back a trace that is unknown now");
 }
 
 #[tokio::test]

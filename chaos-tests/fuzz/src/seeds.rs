@@ -377,7 +377,10 @@ fn record(language: Language) -> Arc<Recorder> {
 fn asked(language: Language) -> Vec<Vec<u8>> {
     let recorder = record(language);
     let asked = recorder.asked.lock().unwrap_or_else(PoisonError::into_inner);
-    asked.iter().map(|fragment| fragment.payload.to_vec()).collect()
+    // The field with which a deletion asks for hidden data.
+    let reveal: &[u8] = b"\xb2\x06\x0c\x0a\x08\x07\0\0\0\0\0\0\0\x10\x01";
+    let revealing = asked.first().map(|fragment| [&fragment.payload[..], reveal].concat());
+    asked.iter().map(|fragment| fragment.payload.to_vec()).chain(revealing).collect()
 }
 
 /// What shards answer, behind each choice of what was asked.

@@ -60,6 +60,10 @@ impl Deletions for ClusterBackend {
         requests.iter().map(|request| listed(request, self.cluster.unwiped_nodes(request))).collect()
     }
 
+    fn full_parts(&self, tenant: &str, query: &str) -> Vec<u64> {
+        self.cluster.full_parts(tenant, query)
+    }
+
     async fn outlook(&self, tenant: &str, signal: Signal, id: Option<u64>) -> (Option<u64>, Copies) {
         let pins = self.cluster.tier_pins().await.unwrap_or_default();
         let meta = self.cluster.meta();

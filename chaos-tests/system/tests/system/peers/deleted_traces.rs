@@ -216,6 +216,7 @@ async fn the_command_deletes_series_lines_and_traces() {
     trine(&cluster, "delete metrics user", 1, &["101 series", "--force"]).await;
     trine(&cluster, "delete metrics user --force", 0, &["101 series", "cannot be cancelled"]).await;
     assert_eq!(cluster.http.json("/api/v1/query", &[("query", "user")]).await["data"]["result"], json!([]));
+    trine(&cluster, "delete metrics user --expired", 0, &["0 series", "cannot be cancelled"]).await;
 
     push(&cluster, "first").await;
     push(&cluster, "second").await;
@@ -253,5 +254,103 @@ async fn the_command_deletes_more_traces_than_a_request_holds() {
     cluster.flush().await;
     trine(&cluster, "delete traces {}", 1, &["over 4000 traces", "--force"]).await;
     trine(&cluster, "delete traces {} --force", 0, &["Deleted 4000 traces", "Deleted 2 traces"]).await;
-    trine(&cluster, "delete traces {}", 1, &["nothing matches"]).await;
+    assert_eq!(searched(&cluster, "default").await, 0);
+    trine(&cluster, "delete traces {} --dry-run", 0, &["delete 2 traces", "earlier parts"]).await;
+    trine(&cluster, "delete traces {name=`login`} --dry-run", 0, &["delete 4000 traces", "More traces"]).await;
+}
+
+/// Counts the visible traces of the last three hours.
+async fn searched(cluster: &Cluster, tenant: &str) -> usize {
+    let [start, end] = [-10_800, 0].map(|s| (now_ms() / 1000 + s).to_string());
+    let query = [("q", "{}"), ("start", start.as_str()), ("end", end.as_str())];
+    let headers = [("x-scope-orgid", tenant), ("x-trine-strict", "true")];
+    items(&cluster.http.get_with("/api/search", &query, &headers).await.success().unwrap().json()["traces"]).len()
+}
+
+async fn cancel(cluster: &Cluster, receipt: &Value) {
+    let line = format!("delete cancel {} --tenant {}", text(&receipt["id"]), text(&receipt["tenant"]));
+    trine(cluster, &line, 0, &["cancelled"]).await;
+}
+
+#[tokio::test]
+async fn a_deletion_holds_after_the_cancellation_of_one_that_hid_its_data() {
+    let cluster = ready(settled_cluster(&[]).await).await;
+    fill(&cluster).await;
+    keep(&cluster.http, "a", "1").await;
+    for (mistake, meant) in [("1,2,3,9", QUERY), ("{}", "1,2,3,4,5,6,7,8"), (QUERY, QUERY)] {
+        let first = document(&cluster, &format!("delete traces {mistake} --tenant a")).await;
+        let second = document(&cluster, &format!("delete traces {meant} --tenant a")).await;
+        assert!(second["amount"]["traces"] == 8 && second["kept_copies"] == 2, "{meant} after {mistake}: {second}");
+        cancel(&cluster, &first).await;
+        assert_seen(&cluster, "a", false).await;
+        cancel(&cluster, &second).await;
+    }
+    assert_seen(&cluster, "a", true).await;
+
+    push(&cluster, "first").await;
+    push(&cluster, "second").await;
+    let first = document(&cluster, "delete logs {app=~`a.+`}").await;
+    let second = document(&cluster, "delete logs {app=~`a.+`}|=`first`").await;
+    assert_eq!((&second["amount"], lines(&cluster).await), (&json!({"lines": STREAMS}), [0, 0]));
+    cancel(&cluster, &first).await;
+    assert_eq!(lines(&cluster).await, [0, STREAMS]);
+}
+
+#[tokio::test]
+async fn a_deletion_holds_after_the_end_of_a_rule_that_hid_its_lines() {
+    let cluster = ready(Cluster::one(&[]).await).await;
+    let time = (now_ns() - 1_200_000_000_000).to_string();
+    // The lines stay in a head, so no compaction removes them.
+    let body = json!({"streams": [{"stream": {"app": "a1"}, "values": [[time, "first"], [time, "second"]]}]});
+    cluster.http.post("/loki/api/v1/push", &[JSON], body.to_string().into()).await.success().unwrap();
+    trine(&cluster, "admin settings set retention.delay=0s", 0, &[]).await;
+    let retain = async |period: &str, expected: [usize; 2]| {
+        let rules = format!(r#"[{{selector: '{{app="a1"}}', period: {period}}}]"#);
+        set(&cluster, "default", json!({"logs.retention_stream": rules})).await;
+        until("the lines that the rule leaves", TIMEOUT, || async {
+            let seen = lines(&cluster).await;
+            if seen == expected { Ok(()) } else { Err(format!("{seen:?} with {period}")) }
+        })
+        .await;
+    };
+    retain("10m", [0, 0]).await;
+    trine(&cluster, "delete logs {app=`a1`}|=`first`", 0, &["Deleted 1 log line"]).await;
+    retain("24h", [0, 1]).await;
+}
+
+#[tokio::test]
+async fn a_restore_repeats_the_deletion_of_expired_traces() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path().display();
+    let old = ready(Cluster::one(&["cluster.shards=1"]).await).await;
+    // The newer half keeps the block of the older one.
+    let span = |trace: i64| {
+        let time = (now_ns() - if trace <= 6 { 4_000_000_000_000 } else { 5_000_000_000 }).to_string();
+        json!({"traceId": format!("{trace:032x}"), "spanId": "a".repeat(16), "name": "login",
+            "startTimeUnixNano": time, "endTimeUnixNano": time})
+    };
+    let spans: Value = (1..=12).map(span).collect();
+    let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
+    old.http.post("/v1/traces", &[JSON], body.into()).await.success().unwrap();
+    trine(&old, &format!("backup create --to {dir}"), 0, &["done"]).await;
+    let before = jiff::Timestamp::from_millisecond(now_ms()).unwrap();
+    trine(&old, "admin settings set retention.delay=0s", 0, &[]).await;
+    trine(&old, "admin settings set retention.traces=1h", 0, &[]).await;
+    until("the expiry", TIMEOUT, || async {
+        let count = searched(&old, "default").await;
+        if count == 6 { Ok(()) } else { Err(format!("{count} traces")) }
+    })
+    .await;
+    trine(&old, "delete traces {} --dry-run", 0, &["delete 6 traces", "add --expired"]).await;
+    let receipt = document(&old, "delete traces {} --expired").await;
+    assert!(receipt["amount"]["traces"] == 12 && receipt.to_string().contains("only backups"), "{receipt}");
+    trine(&old, "backup create", 0, &["done"]).await;
+    drop(old);
+
+    let new = Cluster::one(&["cluster.shards=1"]).await;
+    trine(&new, &format!("backup restore --from {dir} --at {before}"), 0, &[]).await;
+    assert_eq!(searched(&new, "default").await, 0);
+    until_deletions(&new.http).await;
+    cancel(&new, &receipt).await;
+    assert_eq!(searched(&new, "default").await, 12);
 }
