@@ -85,7 +85,8 @@ fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
         }
     };
     let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
-    outside.push("slow queries that have quoted the data, in the nodes' own logs".to_owned());
+    outside.push("queries that have quoted the data, in nodes' logs of level debug or from before 0.4.0".to_owned());
+    outside.push("rules, saved views and notes of usage that quote the data".to_owned());
     if meta.level < Level::FOURTH && signal != Signal::Metrics {
         let missed = if signal == Signal::Logs {
             "lines that a node keeps just as it fails"

@@ -1,5 +1,7 @@
 //! The log of slow queries: one line for each PromQL or TraceQL query that took longer than `limits.slow_query_ms`, or
 //! failed after that long.
+mod mask;
+
 use std::time::{Duration, Instant};
 
 use trine_query::promql::{InstantQuery, RangeQuery, Stats};
@@ -27,8 +29,8 @@ pub(crate) struct Watched {
 
 /// A line of the log; times in ms.
 #[derive(Clone, Debug, PartialEq)]
-struct Line<'a> {
-    query: &'a str,
+struct Line {
+    query: String,
     range_ms: i64,
     total_ms: f64,
     plan_ms: f64,
@@ -64,7 +66,7 @@ impl Watched {
         let text = match &request.query {
             SearchQuery::TraceQl(text) => cut(text).to_owned(),
             SearchQuery::Tags { tags, .. } => {
-                tags.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(" ")
+                tags.iter().map(|(k, v)| format!("{k}={v:?}")).collect::<Vec<_>>().join(" ")
             }
         };
         let times_ms = [request.start_ns, request.end_ns, 0].map(|ns| ns / 1_000_000);
@@ -92,12 +94,12 @@ impl Watched {
     }
 
     /// What the log tells at `now`; `None` of a query that is not slow.
-    fn line(&self, now: Instant) -> Option<Line<'_>> {
+    fn line(&self, now: Instant) -> Option<Line> {
         let total = now.saturating_duration_since(self.started);
         let ms = |d: Duration| d.as_secs_f64() * 1e3;
         let phases = self.stats.phases;
         (total >= self.slow).then(|| Line {
-            query: &self.text,
+            query: mask::without_values(&self.text),
             range_ms: self.end_ms.saturating_sub(self.start_ms),
             total_ms: ms(total),
             plan_ms: ms(phases.plan),
@@ -133,6 +135,7 @@ impl Drop for Watched {
             render_ms = line.render_ms,
             "slow query"
         );
+        tracing::trace!(tenant = ?self.tenant, query = ?self.text, "the slow query with its values");
     }
 }
 
@@ -159,12 +162,12 @@ mod tests {
             let query = Watched::new(&"t".into(), "up", (0, 60_000, 15_000), started, slow_ms);
             assert_eq!(query.line(after(took_ms)).is_some(), is_told, "{slow_ms} {took_ms}");
         }
-        let mut query = Watched::new(&"t".into(), "up", (0, 60_000, 15_000), started, 1);
+        let mut query = Watched::new(&"t".into(), "up{key=`hunter2`}", (0, 60_000, 15_000), started, 1);
         query.stats.phases =
             Phases { plan: Duration::from_millis(1), fetch: Duration::from_millis(20), evaluate: Duration::ZERO };
         query.answered = Some(after(25));
         let expected = Line {
-            query: "up",
+            query: r#"up{key="?"}"#.to_owned(),
             range_ms: 60_000,
             total_ms: 30.0,
             plan_ms: 1.0,

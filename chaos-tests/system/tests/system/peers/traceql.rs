@@ -100,6 +100,7 @@ async fn slow_queries_are_logged(hour: &Hour<'_>, log: &Path) {
         let words = ["slow query", "inspected_spans", "event:name =~", stage];
         until(&format!("a slow query with {stage}"), TIMEOUT, || async {
             let text = std::fs::read_to_string(log).expect("the node has a log");
+            assert!(!text.contains("w+-39"), "the log has a value of the query: {text}");
             let is_logged = text.lines().any(|line| words.iter().all(|word| line.contains(word)));
             if is_logged { Ok(()) } else { Err("the log has none".to_owned()) }
         })
