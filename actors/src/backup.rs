@@ -26,6 +26,7 @@ mod overview;
 mod pins;
 mod point;
 mod probe;
+mod successors;
 mod tail;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ mod backup;
 mod copy;
 mod cut;
 mod heal;
+mod idle;
 mod progress;
 mod requests;
 mod restore;
@@ -54,10 +55,11 @@ pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, archiver: &Arc<Arch
     let own = context.clone();
     jobs.each(
         SCHEDULE,
-        |now| Vec::from_iter(now.meta.backups.plan.iter().any(|plan| plan.every_ms > 0).then_some(())),
+        |now| Vec::from_iter(now.meta.backup_plans().any(|plan| plan.every_ms > 0).then_some(())),
         move |()| begin_scheduled(own.clone()),
     );
     archiver.start(jobs);
+    idle::start(jobs, context);
 }
 
 /// The ids of the operations that need a driver.

@@ -161,7 +161,7 @@ impl Directory {
     }
 
     /// Names in `backups/` that have the form of an id, oldest first. Other files there are not Trine's.
-    pub(super) fn backup_ids(&self) -> Result<Vec<String>, BackupError> {
+    pub(crate) fn backup_ids(&self) -> Result<Vec<String>, BackupError> {
         let is_id = |name: &String| name.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000.000Z";
         Ok(self.names(&self.backups())?.into_iter().filter(is_id).collect())
     }

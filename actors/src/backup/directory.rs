@@ -8,6 +8,7 @@
 //! tails/SHARD, tails/node-ID                     the newest entries of logs
 //! deletions/TIME-SHARD-INDEX.log                 an entry that deletes series
 //! verified                                       the result of the verifications
+//! successors                                     the directories with newer backups
 //! metadata/TIME.state                            the metadata after a change of its tables
 //! writers/                                       tickets of writers, and notes of forks
 //! histories/ID/{log,tails,deletions,metadata}    the archive of a later history

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use super::catalogue::{CATALOGUE, Catalogue, Listing};
+use super::catalogue::{CATALOGUE, Catalogue, Listing, id_of};
 use super::directory::Directory;
 use super::disk::TEMPORARY;
 use super::error::BackupError;
@@ -62,10 +62,20 @@ impl Directory {
 
     /// Removes the backups before `before_ms`, but never the newest one or the newest sound one. Returns their number.
     /// No backup may be on its way.
+    pub(crate) fn expire(&self, before_ms: u64) -> Result<usize, BackupError> {
+        self.expire_sparing(before_ms, None)
+    }
+
+    /// Does the same outside of a backup. One may begin meanwhile, so incomplete backups stay until they expire.
+    pub(crate) fn expire_idle(&self, before_ms: u64) -> Result<usize, BackupError> {
+        self.expire_sparing(before_ms, Some(id_of(before_ms)))
+    }
+
+    /// Spares the incomplete backups from the id `spared` on.
     ///
     /// Catalogues go first, so a crash leaves only files that no backup names. Nothing else goes while a catalogue or a
     /// manifest cannot be read, because it may name any file.
-    pub(crate) fn expire(&self, before_ms: u64) -> Result<usize, BackupError> {
+    fn expire_sparing(&self, before_ms: u64, spared: Option<String>) -> Result<usize, BackupError> {
         let Overview { mut listing, backups, .. } = self.overview()?;
         let sound = backups.iter().rfind(|backup| !backup.is_damaged).map(|backup| &backup.id);
         let Some(newest) = listing.backups.last().cloned() else { return Ok(0) };
@@ -90,6 +100,7 @@ impl Directory {
         self.map(&Vec::from_iter(unneeded), |path| self.remove(path))?;
         let mut folders = self.backup_ids()?;
         folders.retain(|id| listing.backups.binary_search_by_key(&id, |backup| &backup.id).is_err());
+        folders.retain(|id| spared.as_ref().is_none_or(|spared| id < spared));
         self.map(&folders, |id| self.remove_folder(&self.backups().join(id)))?;
         self.remove_former_archives(&listing)?;
         Ok(expired.len())

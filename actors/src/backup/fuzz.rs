@@ -9,13 +9,14 @@ use super::catalogue::{Catalogue, Listing};
 use super::directory::decode_document;
 use super::node_tails::NodeTails;
 use super::pins::{Notes, Pin};
+use super::successors::Successors;
 use super::tail::Tail;
 use super::verified::Verified;
 use crate::meta::{Ticket, Tier};
 
 /// Has the fields of all documents of a directory.
 pub(crate) const CATALOGUE: &str = r#"trine-backup level 2
-{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b","logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500],"history":7,"last":"a","keys":["objects/0/1-logs-0-0"],"unused":{"a":{"round":1,"time_ms":2}},"damaged":["b"],"splits":[{"child":1,"at":9,"index":21,"time_ms":5}]}
+{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b","logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500],"history":7,"after":"b","to":["/b"],"last":"a","keys":["objects/0/1-logs-0-0"],"unused":{"a":{"round":1,"time_ms":2}},"damaged":["b"],"splits":[{"child":1,"at":9,"index":21,"time_ms":5}]}
 "#;
 
 pub(crate) fn catalogue(bytes: &[u8]) {
@@ -25,6 +26,7 @@ pub(crate) fn catalogue(bytes: &[u8]) {
         drop(Listing { directory, cluster, backups: vec![backup], unreadable, problems }.available(0));
     }
     drop(decode_document::<Verified>(Path::new("verified"), &document));
+    drop(decode_document::<Successors>(Path::new("successors"), &document));
     drop(decode_document::<Pin>(Path::new("pin"), &document));
     drop(decode_document::<Notes>(Path::new("unused"), &document));
     std::hint::black_box(

@@ -127,7 +127,7 @@ impl Directory {
         // A restore that has passed its check of the catalogue has written its pin.
         self.map(&self.backup_ids()?, |id| self.withdraw(id))?;
         self.check_abandoned(now_ms)?;
-        let mut names = FOLDERS.into_iter().chain([NOTES, super::verified::FILE]);
+        let mut names = FOLDERS.into_iter().chain([NOTES, super::verified::FILE, super::successors::FILE]);
         names.try_for_each(|name| self.remove_tree(&self.root().join(name)))?;
         self.remove(&self.marker())
     }

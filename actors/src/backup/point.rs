@@ -114,6 +114,14 @@ impl Point {
                     .to_owned(),
             );
         }
+        let successors = self.directory.successors()?;
+        if !successors.is_empty() {
+            warnings.push(format!(
+                "the cluster's newer backups went to {}. This directory lacks the data and the deletions since then; \
+                 restore from there to get them",
+                successors.join(" and ")
+            ));
+        }
         match self.directory.cluster() {
             Err(lost @ BackupError::NoMarker { .. }) => warnings.push(lost.to_string()),
             read => drop(read?),

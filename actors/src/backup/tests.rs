@@ -222,3 +222,25 @@ fn a_backup_without_a_block_needs_level_3_and_spares_the_newest_sound_one() {
     directory.expire(u64::MAX).unwrap();
     assert_eq!(directory.names(&directory.backups()).unwrap(), [2_000, 3_000].map(id_of));
 }
+
+#[test]
+fn the_note_of_successors_keeps_its_bytes_and_ends_with_the_next_backup() {
+    let (root, directory) = three_backups();
+    let missing = || directory.missing_note(vec!["/b".to_owned()]).unwrap();
+    directory.write_successors(&missing().unwrap()).unwrap();
+    let kept = "trine-backup level 4\n{\"after\":\"19700101T000003.000Z\",\"to\":[\"/b\"]}\nb3a86fc5\n";
+    assert_eq!(fs::read_to_string(root.path().join("successors")).unwrap(), kept);
+    assert_eq!((missing(), directory.successors().unwrap()), (None, vec!["/b".to_owned()]));
+    back_up(&directory, 4_000, 40);
+    assert_eq!(directory.successors().unwrap(), [""; 0]);
+}
+
+#[test]
+fn expiry_without_a_schedule_spares_the_newest_backup_and_one_on_its_way() {
+    let (_root, directory) = three_backups();
+    for time_ms in [4_000, 9_000] {
+        directory.write(&directory.manifest(&id_of(time_ms), 0), b"begun").unwrap();
+    }
+    assert_eq!(directory.expire_idle(8_000).unwrap(), 2);
+    assert_eq!(directory.backup_ids().unwrap(), [3_000, 9_000].map(id_of));
+}

@@ -99,7 +99,11 @@ pub(crate) async fn take_over(context: &NodeContext, round: Option<u64>) -> Resu
     let meta = context.meta();
     let mut used = Vec::from_iter(meta.tier.folder.iter().chain(meta.backups.plan.as_ref().map(|plan| &plan.to)));
     used.dedup();
-    for name in meta.writers.halted.iter().filter(|name| !used.contains(name)) {
+    // Expiry writes into former folders, so an unknown ticket there would halt the cluster again.
+    let mut former =
+        Vec::from_iter(meta.writers.halted.iter().chain(meta.folders.former.iter().map(|folder| &folder.to)));
+    former.retain(|name| !used.contains(name));
+    for name in former {
         if let Err(error) = clear(context, name).await {
             warn!(%error, "a former backup directory keeps the tickets of the other cluster");
         }

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -28,7 +28,7 @@ use crate::context::NodeContext;
 use crate::host::device::WalDevice;
 use crate::host::level::Level;
 use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner, Worker};
-use crate::meta::{Export, MetaState, encode_export};
+use crate::meta::{Export, MetaState, Target, encode_export};
 use crate::shard::ShardHandle;
 
 const TICK: Duration = Duration::from_millis(500);
@@ -59,31 +59,79 @@ struct Place {
     looked_at: Option<Instant>,
 }
 
-pub(crate) struct Archiver {
-    context: Arc<NodeContext>,
-    /// By shard. One shard is archived at a time.
-    places: Mutex<BTreeMap<u32, Place>>,
-}
+/// The archives of this node, by [`Target`]. They share no task or lock, so a directory that hangs stops only its own.
+pub(crate) struct Archiver([Arc<Lane>; 2]);
 
 impl Archiver {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
-        Self { context, places: Mutex::default() }
+        let lane =
+            |target| Lane { context: context.clone(), target, places: Mutex::default(), health: Default::default() };
+        Self(Target::ALL.map(lane).map(Arc::new))
     }
 
-    pub(super) fn start(self: &Arc<Self>, jobs: &Jobs) {
-        let archiver = self.clone();
+    pub(super) fn start(&self, jobs: &Jobs) {
+        let lanes = self.0.clone();
         jobs.each_with(
             ARCHIVE,
             // The history is in the key, because a new archive needs the tables again.
-            |now| Vec::from_iter(now.meta.backups.plan.iter().map(|plan| (plan.to.clone(), now.meta.writers.history))),
-            move |(to, _)| Rounds {
-                archiver: archiver.clone(),
+            |now| {
+                let meta = &now.meta;
+                Vec::from_iter(
+                    meta.backup_plans().map(|plan| (meta.target_of(&plan.to), plan.to.clone(), meta.writers.history)),
+                )
+            },
+            move |(target, to, _): (Target, String, u64)| Rounds {
+                lane: lanes[target as usize].clone(),
                 to,
                 tables: None,
                 tails_at: Instant::now(),
                 verified_at: None,
             },
         );
+    }
+
+    /// The worse state of the two directories.
+    pub(crate) fn health(&self) -> BackupHealth {
+        let all = self.0.each_ref().map(|lane| *lane.health());
+        BackupHealth {
+            verified_ms: all.iter().map(|one| one.verified_ms).filter(|ms| *ms > 0).min().unwrap_or(0),
+            damaged_files: all.iter().map(|one| one.damaged_files).sum(),
+            has_archive_failed: all.iter().any(|one| one.has_archive_failed),
+        }
+    }
+
+    /// Archives a shard's log up to an entry that was applied before the admission, if the directory gets the logs.
+    pub(super) async fn archive(
+        &self,
+        handle: &ShardHandle,
+        directory: &Directory,
+        through: u64,
+    ) -> Result<(), BackupError> {
+        for lane in &self.0 {
+            if lane.leads_to(&directory.name()) {
+                lane.write(handle, directory, through, None).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The way of the logs to one target.
+struct Lane {
+    context: Arc<NodeContext>,
+    target: Target,
+    /// By shard. One shard is archived at a time.
+    places: Mutex<BTreeMap<u32, Place>>,
+    health: std::sync::Mutex<BackupHealth>,
+}
+
+impl Lane {
+    fn health(&self) -> MutexGuard<'_, BackupHealth> {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn leads_to(&self, directory: &str) -> bool {
+        self.context.meta().archive_of(self.target, self.context.stamp_ms()) == Some(directory)
     }
 
     async fn write_tails(&self, directory: &Directory) -> Result<(), BackupError> {
@@ -139,13 +187,13 @@ impl Archiver {
             let next =
                 self.places.lock().await.get(&handle.shard).filter(|place| place.of == of).map(|place| place.next);
             if let Some(next) = next.filter(|next| *next > sealed) {
-                handle.observed().unarchived.set(next);
+                handle.observed().unarchived[self.target as usize].set(next);
                 continue;
             }
             if admitted.is_none() {
                 admitted = Some(admit(&self.context, directory).await?);
             }
-            self.archive(handle, admitted.as_ref().unwrap_or(directory), sealed).await?;
+            self.write(handle, admitted.as_ref().unwrap_or(directory), sealed, None).await?;
         }
         Ok(())
     }
@@ -187,20 +235,10 @@ impl Archiver {
             }
         };
         if next > sealed || known != Some(next) {
-            handle.observed().unarchived.set(next);
+            handle.observed().unarchived[self.target as usize].set(next);
         }
         places.insert(shard, Place { of, next, looked_at });
         Ok(())
-    }
-
-    /// Archives a shard's log up to an entry that was applied before the admission.
-    pub(super) async fn archive(
-        &self,
-        handle: &ShardHandle,
-        directory: &Directory,
-        through: u64,
-    ) -> Result<(), BackupError> {
-        self.write(handle, directory, through, None).await.map(drop)
     }
 
     /// With the shard's splits, it returns the last entries as its tail, which the caller writes.
@@ -240,14 +278,14 @@ impl Archiver {
             }
         };
         places.insert(shard, Place { of, next, looked_at: None });
-        handle.observed().unarchived.set(next);
+        handle.observed().unarchived[self.target as usize].set(next);
         Ok(tail)
     }
 }
 
 /// The task that keeps one directory's archive current.
 struct Rounds {
-    archiver: Arc<Archiver>,
+    lane: Arc<Lane>,
     to: String,
     /// The metadata whose tables this task has archived last.
     tables: Option<Arc<MetaState>>,
@@ -258,14 +296,13 @@ struct Rounds {
 
 impl Worker for Rounds {
     async fn step(&mut self) -> Result<Next, Failure> {
-        let context = self.archiver.context.clone();
+        let context = self.lane.context.clone();
         let meta = context.meta();
         self.read_verified(&meta).await;
         // A step may begin just after a restore has, while the replicas of the empty cluster are still open.
-        let is_wanted =
-            meta.backups.archive(context.stamp_ms()) == Some(self.to.as_str()) && meta.open_restore().is_none();
+        let is_wanted = self.lane.leads_to(&self.to) && meta.open_restore().is_none();
         let done = if is_wanted { self.archive(meta.writers.history).await } else { Ok(()) };
-        self.archiver.context.work().backups.has_archive_failed = done.is_err();
+        self.lane.health().has_archive_failed = done.is_err();
         done.map(|()| Next::After(TICK)).map_err(|error| {
             let is_bucket = context.directory(&self.to).is_ok_and(|directory| directory.bucket().is_some());
             let text = format!("the logs are not archived; times up to the next backup may not be restorable: {error}");
@@ -276,16 +313,16 @@ impl Worker for Rounds {
 
 impl Rounds {
     async fn archive(&mut self, history: u64) -> Result<(), BackupError> {
-        let directory = self.archiver.context.directory(&self.to)?.in_history(history);
+        let directory = self.lane.context.directory(&self.to)?.in_history(history);
         let interval = directory
             .bucket()
             .map_or(TAIL_EVERY, |bucket| Duration::from_secs(bucket.client().config().archive_interval_s));
-        self.archiver.round(&directory, &mut self.tables).await?;
+        self.lane.round(&directory, &mut self.tables).await?;
         // A round may have nothing to write, so only the tails prove that a failure is over.
-        let has_failed = self.archiver.context.work().backups.has_archive_failed;
+        let has_failed = self.lane.health().has_archive_failed;
         if has_failed || self.tails_at.elapsed() >= interval {
             self.tails_at = Instant::now();
-            self.archiver.write_tails(&directory).await?;
+            self.lane.write_tails(&directory).await?;
         }
         Ok(())
     }
@@ -297,9 +334,9 @@ impl Rounds {
             return;
         }
         self.verified_at = Some((ended, Instant::now()));
-        let Ok(directory) = self.archiver.context.directory(&self.to) else { return };
+        let Ok(directory) = self.lane.context.directory(&self.to) else { return };
         if let Ok(verified) = blocking(move || directory.check_present().and_then(|()| directory.verified())).await {
-            let health = &mut self.archiver.context.work().backups;
+            let mut health = self.lane.health();
             (health.verified_ms, health.damaged_files) = (verified.time_ms, verified.damaged.len());
         }
     }
@@ -307,7 +344,7 @@ impl Rounds {
 
 impl Drop for Rounds {
     fn drop(&mut self) {
-        self.archiver.context.work().backups = BackupHealth::default();
+        *self.lane.health() = BackupHealth::default();
     }
 }
 

@@ -26,7 +26,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Result<Outcome, BackupError> {
     let directory = context.directory(to).map_err(|error| error.on_node(to, &context.config.node_name))?;
     // The verification comes first, so that this backup already replaces the damaged blocks.
-    if let Some(plan) = context.meta().backups.plan.clone().filter(|plan| plan.to == to && plan.every_ms > 0) {
+    if let Some(plan) = context.meta().schedule_of(to).cloned() {
         for_backup(context, operation, &directory, Files::Share { every_ms: plan.every_ms }).await;
     }
     let (began, mut tries) = (Instant::now(), 0);
@@ -156,7 +156,7 @@ async fn expire(context: &NodeContext, directory: Directory, time_ms: u64) {
     if meta.open_tasks().any(|(_, kind)| matches!(kind, TaskKind::Verify { .. })) {
         return;
     }
-    let keep_ms = meta.backups.plan.as_ref().filter(|plan| plan.to == to).map_or(0, |plan| plan.keep_ms);
+    let keep_ms = meta.backup_plans().find(|plan| plan.to == to).map_or(0, |plan| plan.keep_ms);
     // One node's clock may be far ahead, and backups that it removed would be gone.
     let now_ms = context.clocks.median_ms(meta.nodes_in_use()).unwrap_or(0).min(unix_ms()).min(time_ms);
     let before_ms = if keep_ms == 0 { 0 } else { now_ms.saturating_sub(keep_ms) };

@@ -5,6 +5,7 @@ use tracing::info;
 use super::{Cluster, OperationError};
 use crate::backup::{BackupHealth, Overview};
 use crate::backup_jobs::{blocking, directory_of};
+use crate::host::level::Level;
 use crate::meta::Command;
 
 impl Cluster {
@@ -14,17 +15,23 @@ impl Cluster {
         Ok(blocking(move || directory.overview()).await?)
     }
 
-    /// The state of the cluster's backup directory, as this node has last seen it.
+    /// The state of the cluster's backup directories, as this node has last seen it.
     pub fn backup_health(&self) -> BackupHealth {
-        self.context.work().backups
+        self.services.archiver.health()
     }
 
-    /// Ends the schedule and the archive of logs. The backups stay.
+    /// Ends the main schedule and its archive of logs. The tier's schedule beside it goes on.
     pub async fn stop_backups(&self) -> Result<(), OperationError> {
         self.check_level().await?;
-        self.context.meta_command(&Command::StopBackups).await?;
+        let meta = self.context.meta();
+        // The tier's plan may be there afterwards, so the command and the wait go by the directory.
+        let to = meta.backups.plan.as_ref().filter(|_| meta.level >= Level::FOURTH).map(|plan| plan.to.clone());
+        let command = to.clone().map_or(Command::StopBackups, |to| Command::StopBackupsTo { to });
+        self.context.meta_command(&command).await?;
         info!("ended the schedule of backups on request");
-        Ok(self.arrived(|meta| meta.backups.plan.is_none()).await?)
+        Ok(self
+            .arrived(|meta| meta.backups.plan.as_ref().is_none_or(|plan| to.as_ref().is_some_and(|to| *to != plan.to)))
+            .await?)
     }
 
     /// Lets a restored cluster send alerts, accept the restored tokens, and expire data by age.

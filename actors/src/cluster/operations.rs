@@ -97,7 +97,7 @@ pub struct OperationView {
     pub task_bytes: u64,
     /// Problems of a task: those of now while it is open, and the reasons of its failure afterwards.
     pub task_problems: Vec<String>,
-    /// Only the answer to the request for a restore has them.
+    /// Only the answer to the request for a restore has them. That for a backup may have warnings.
     pub deletions: LaterDeletions,
 }
 
@@ -353,6 +353,9 @@ impl Cluster {
             Wish::Backup(wish) => {
                 let kind;
                 (kind, bytes) = plan_backup(&self.context, wish, known, is_dry_run).await?;
+                if let TaskKind::Backup { to, every_ms, .. } = &kind {
+                    deletions.warnings = meta.backup_warnings(to, *every_ms);
+                }
                 kind.into()
             }
             Wish::Verify { from, backup } => plan_verify(&self.context, from.as_deref(), backup.clone()).await?.into(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::NodeContext;
-use crate::backup::{BackupError, BackupHealth, Directory, Meter};
+use crate::backup::{BackupError, Directory, Meter};
 use crate::host::clock::unix_ms;
 
 /// The agreed time is exact only to this, because it also comes from dates with whole seconds.
@@ -18,7 +18,6 @@ pub(crate) struct OwnWork {
     pub(crate) unprepared: BTreeMap<u64, String>,
     /// Replicas that are being prepared or opened.
     pub(crate) opening: Vec<u64>,
-    pub(crate) backups: BackupHealth,
     /// The number of this process in its tickets, once it has asked for one.
     pub(crate) writer: Arc<tokio::sync::Mutex<Option<u64>>>,
 }

@@ -303,7 +303,7 @@ impl MetaState {
         let id = id.unwrap_or_default();
         self.retiring.extend(new.work.drained());
         if let Some(TaskKind::Backup { to, every_ms, keep_ms }) = new.work.task().map(|task| &task.kind) {
-            self.backups.begin(to, (*every_ms, *keep_ms), new.at_ms);
+            self.begin_backup(to, (*every_ms, *keep_ms), new.at_ms);
         }
         self.balance.open.push(Operation {
             id: id.clone(),

@@ -152,6 +152,7 @@ impl MetaState {
             maintenance: _,
             balance: _,
             backups: _,
+            folders: _,
             restored: _,
             splits: _,
             origins: _,

@@ -98,11 +98,20 @@ impl MetaState {
 
     /// The directory of the scheduled backup that is due. A backup that only lacks a lost block is not tried again early.
     pub(crate) fn due_backup(&self, now_ms: u64) -> Option<&str> {
-        let mut tasks = self.balance.past.iter().filter_map(|operation| operation.work.task());
-        let last = tasks.rfind(|task| matches!(task.kind, TaskKind::Backup { .. }));
-        let plan = self.backups.plan.as_ref()?;
-        let is_early = now_ms < plan.began_ms.saturating_add(plan.every_ms) && !self.backups.is_ahead(now_ms);
-        if is_early && last.is_some_and(|task| task.outcome.bytes > 0) { None } else { self.backups.due(now_ms) }
+        let mut due = Vec::new();
+        for (backups, is_second) in [(&self.backups, false), (&self.folders.tier, true)] {
+            let Some(plan) = backups.plan.as_ref().filter(|_| backups.due(now_ms).is_some()) else { continue };
+            let mut tasks = self.balance.past.iter().filter_map(|operation| operation.work.task());
+            let last = tasks.rfind(
+                |task| matches!(&task.kind, TaskKind::Backup { to, .. } if self.is_second_folder(to) == is_second),
+            );
+            let is_early = now_ms < plan.began_ms.saturating_add(plan.every_ms) && !backups.is_ahead(now_ms);
+            if !is_early || last.is_none_or(|task| task.outcome.bytes == 0) {
+                due.push(plan);
+            }
+        }
+        // One backup runs at a time, and a schedule that is always due must not starve the other. A time in the future is wrong.
+        due.into_iter().min_by_key(|plan| (plan.began_ms <= now_ms, plan.began_ms)).map(|plan| plan.to.as_str())
     }
 
     /// The last restore, unless it has ended long ago.
@@ -162,8 +171,10 @@ impl MetaState {
         outcome.backup = outcome.backup.or(task.outcome.backup.take());
         outcome.problems.truncate(PROBLEMS_MAX);
         shorten(&mut outcome.problems);
-        if matches!(task.kind, TaskKind::Backup { .. }) {
-            self.backups.note(&outcome);
+        if let TaskKind::Backup { to, .. } = &task.kind {
+            let is_second = self.folders.tier.directory.as_ref() == Some(to);
+            let backups = if is_second { &mut self.folders.tier } else { &mut self.backups };
+            backups.note(&outcome);
         }
         task.outcome = outcome;
         self.balance.close(at, state, at_ms);

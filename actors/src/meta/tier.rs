@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use trine_store::model::Signal;
 use trine_store::shard::CompactionPolicy;
 
+use super::backups::Backups;
 use super::command::Reply;
 use super::settings::Setting;
 use super::state::MetaState;
@@ -165,22 +166,29 @@ impl MetaState {
         if self.level < Level::THIRD {
             return Reply::Refused(Refusal::NeedsLevel { level: Level::THIRD.number() });
         }
-        if let TierChange::Enable { folder } = &change
-            && (!self.tier.is_enabled || self.tier.folder.as_ref() != Some(folder))
-        {
-            self.schedule_backups(folder);
-        }
+        let before = self.tier.folder.clone();
+        let was_enabled = self.tier.is_enabled;
+        let times_ms = before.as_ref().and_then(|to| self.schedule_of(to)).map(|plan| (plan.every_ms, plan.keep_ms));
         self.tier.apply(change, self.is_backing_up());
+        if self.tier.folder != before {
+            self.replan(|state| state.folders.tier = Backups::default());
+        }
+        let has_begun = self.tier.is_enabled && (!was_enabled || self.tier.folder != before);
+        if let Some(folder) = self.tier.folder.clone().filter(|_| has_begun) {
+            self.schedule_backups(&folder, before.as_deref(), times_ms.unwrap_or((BACKUP_EVERY_MS, BACKUP_KEEP_MS)));
+        }
         Reply::Done
     }
 
-    /// A schedule of the operator stays. It moves only with the tier's folder.
-    fn schedule_backups(&mut self, folder: &str) {
-        let (every_ms, keep_ms) = match self.backups.plan.as_ref().filter(|plan| plan.every_ms > 0) {
-            None => (BACKUP_EVERY_MS, BACKUP_KEEP_MS),
-            Some(plan) if self.tier.folder.as_ref() == Some(&plan.to) => (plan.every_ms, plan.keep_ms),
-            Some(_) => return,
-        };
-        self.backups.begin(folder, (Some(every_ms), Some(keep_ms)), 0);
+    /// A schedule of the operator stays. One into the folder `before` moves with the tier.
+    fn schedule_backups(&mut self, folder: &str, before: Option<&str>, (every_ms, keep_ms): (u64, u64)) {
+        let times_ms = (Some(every_ms), Some(keep_ms));
+        if self.backups.plan.as_ref().is_none_or(|plan| plan.every_ms == 0 || before == Some(plan.to.as_str()))
+            && !self.is_second_folder(folder)
+        {
+            self.replan(|state| state.backups.begin(folder, times_ms, 0));
+        } else if self.level >= Level::FOURTH && self.schedule_of(folder).is_none() {
+            self.begin_backup(folder, times_ms, 0);
+        }
     }
 }

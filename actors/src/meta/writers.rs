@@ -98,7 +98,7 @@ impl Writers {
 impl MetaState {
     /// Whether the backups or the tier wait for an operator, because another cluster with this id has used their folder.
     pub fn is_halted(&self) -> bool {
-        self.tier.halted_by.is_some() || self.backups.plan.iter().any(|plan| self.writers.halted.contains(&plan.to))
+        self.tier.halted_by.is_some() || self.backup_plans().any(|plan| self.writers.halted.contains(&plan.to))
     }
 
     pub(super) fn change_writers(&mut self, change: WritersChange) -> Reply {
@@ -113,6 +113,8 @@ impl MetaState {
                 if self.tier.folder.is_some() {
                     self.tier.halted_by.get_or_insert_with(|| folder.clone());
                 }
+                // Expiry must not go on after a resume, because the other cluster may keep this folder.
+                self.folders.former.retain(|former| former.to != folder);
                 if self.writers.halted.len() < HALTED_MAX {
                     self.writers.halted.insert(folder);
                 }
@@ -132,7 +134,7 @@ impl MetaState {
     /// A new archive follows no backup, so the next scheduled one is due.
     pub(super) fn begin_history(&mut self, history: u64) {
         self.writers.history = history;
-        if let Some(plan) = self.backups.plan.as_mut().filter(|plan| plan.every_ms > 0) {
+        for plan in self.backups.plan.iter_mut().chain(&mut self.folders.tier.plan).filter(|plan| plan.every_ms > 0) {
             plan.began_ms = 0;
         }
     }

@@ -292,7 +292,13 @@ impl Healer {
         let entry = entry.whole();
         let meta = self.meta.borrow().clone();
         let mut reasons = Vec::new();
-        for from in meta.restored.iter().map(|restored| &restored.from).chain(&meta.backups.directory) {
+        for from in meta
+            .restored
+            .iter()
+            .map(|restored| &restored.from)
+            .chain(&meta.backups.directory)
+            .chain(&meta.folders.tier.directory)
+        {
             let directory = Directory::new(from, self.object_store.as_ref());
             let copy = self.dir.join(COPIES_DIR).join(&entry.file);
             let (expected, to) = (entry.clone(), copy.clone());

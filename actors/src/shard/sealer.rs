@@ -16,7 +16,7 @@ use super::seal_policy::{HeadSize, SealCause, SealCounts, SealPolicy, heads_coun
 use crate::host::budget::Budget;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
-use crate::meta::MetaState;
+use crate::meta::{MetaState, Target};
 
 /// Min interval between two checks of the shard.
 const TICK: Duration = Duration::from_millis(250);
@@ -51,7 +51,13 @@ pub(super) async fn keep(
     let mut heads = heads_count(&meta.borrow(), handle.shard);
     let mut last_cause = None;
     let mut unpurged_at = Instant::now();
-    let unarchived = || handle.observed().unarchived.get(meta.borrow().backups.archive(unix_ms()).is_some());
+    let unarchived = || {
+        let needed = |target: Target| {
+            let is_archived = meta.borrow().archive_of(target, unix_ms()).is_some();
+            handle.observed().unarchived[target as usize].get(is_archived)
+        };
+        Target::ALL.into_iter().filter_map(needed).min()
+    };
     loop {
         let is_due = async {
             sleep_until(earliest).await;

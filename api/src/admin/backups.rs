@@ -55,7 +55,9 @@ async fn backups(Known(node): Known, params: Result<Query<BackupsParams>, QueryR
     Ok(Json(node.admin.backups(params.from.as_deref()).await?))
 }
 
-/// Ends the schedule of backups and the archive of logs. The backups stay. Answers with the schedule that has ended, or null.
+/// Ends the schedule of backups and the archive of logs. Answers with the schedule that has ended, or null.
+///
+/// The backups stay until they expire. With two schedules, the tier's goes on.
 #[utoipa::path(
     delete,
     path = "/admin/v1/backups/schedule",

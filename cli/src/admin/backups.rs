@@ -107,7 +107,7 @@ enum BackupCommand {
         #[arg(long, value_name = "ID")]
         confirm_cluster: String,
     },
-    /// End the schedule of backups and the archive of raft logs. The backups stay in their directory.
+    /// End the schedule of backups and the archive of raft logs. The backups stay until they expire. With two schedules, the tier's goes on.
     Stop {
         /// Print the JSON document of the admin API.
         #[arg(long)]
@@ -188,9 +188,14 @@ fn tell(document: &impl Serialize, json: bool, text: &str) -> Result<(), Error> 
 /// Makes a backup, and names the schedule if the request has changed it.
 async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
     let operation = begin(client, request).await?;
+    super::settings::warn(&operation.warnings)?;
     if (request.every.is_some() || request.keep.is_some()) && !follow.dry_run && !follow.json {
         let backups = fetch_list(client, None).await?;
-        backups.schedule.iter().try_for_each(|schedule| out::line(list::schedule(schedule)))?;
+        backups
+            .schedule
+            .iter()
+            .chain(&backups.tier_schedule)
+            .try_for_each(|schedule| out::line(list::schedule(schedule)))?;
     }
     finish(client, operation, follow).await.map(drop)
 }
@@ -249,5 +254,8 @@ async fn stop(client: &Client, json: bool) -> Result<(), Error> {
         }
         None => "the cluster had no schedule; it archives no raft logs now".to_owned(),
     };
+    if ended.as_ref().is_some_and(|schedule| schedule.keep_ms > 0) {
+        out::note("From feature level 4 on, these backups still expire by their --keep, except for the newest one.")?;
+    }
     tell(&ended, json, &printable(&text))
 }

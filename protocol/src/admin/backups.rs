@@ -12,6 +12,9 @@ pub struct AdminBackups {
     /// Schedule of the answering cluster; null if it has none.
     #[schema(required)]
     pub schedule: Option<AdminBackupSchedule>,
+    /// Schedule of the tier's folder, if it runs beside `schedule`; otherwise null.
+    #[serde(default)]
+    pub tier_schedule: Option<AdminBackupSchedule>,
     /// Backups, oldest first.
     pub backups: Vec<AdminBackup>,
     /// Reasons why other backups in the directory cannot be read, and problems of the directory as a whole.

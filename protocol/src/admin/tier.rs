@@ -11,7 +11,7 @@ pub struct AdminTier {
     /// URL or path of the cluster's folder; null without a tier.
     #[schema(required)]
     pub folder: Option<String>,
-    /// Directory of the scheduled backups; null without a schedule.
+    /// The tier's folder if it has a schedule of backups, or else the directory of the other schedule; null without a schedule.
     #[schema(required)]
     pub backups_to: Option<String>,
     /// Values of `tier.local.*`, by signal.

@@ -60,7 +60,7 @@ pub struct Observed {
     /// Blocks that this leader's next compactions need on its disk.
     pub wanted: ArcSwap<BTreeSet<String>>,
     pub marks: Marks,
-    pub unarchived: Unarchived,
+    pub unarchived: [Unarchived; 2],
 }
 
 impl Observed {
@@ -96,7 +96,7 @@ impl Observed {
             suspects: ArcSwap::default(),
             wanted: ArcSwap::default(),
             marks: Marks::default(),
-            unarchived: Unarchived::default(),
+            unarchived: Default::default(),
         }
     }
 

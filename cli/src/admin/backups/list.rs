@@ -11,7 +11,8 @@ const WIDTH: usize = 72;
 
 pub(super) fn text(all: &AdminBackups) -> String {
     let directory = printable(&all.directory);
-    let schedule = all.schedule.as_ref().map_or_else(|| "this cluster has no schedule".to_owned(), schedule);
+    let schedules = Vec::from_iter(all.schedule.iter().chain(&all.tier_schedule).map(schedule)).join("\n");
+    let schedule = if schedules.is_empty() { "this cluster has no schedule" } else { &schedules };
     let problems: String = all.problems.iter().map(|problem| format!("PROBLEM: {}\n", printable(problem))).collect();
     if all.backups.is_empty() {
         return format!("{directory} has no complete backup\n{schedule}\n{problems}");

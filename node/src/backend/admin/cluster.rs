@@ -49,6 +49,7 @@ impl ClusterAdmin for ClusterBackend {
                 .filter(|(applies, _)| *applies)
                 .map(|(_, text)| text.to_owned())
                 .chain(self.cluster.second_cluster())
+                .chain(meta.unscheduled_tier())
                 .chain(super::expiry::warnings(&self.cluster.expiry()))
                 .collect(),
         }

@@ -23,11 +23,12 @@ impl TierAdmin for ClusterBackend {
             _ => AdminTierState::Disabled,
         };
         let local = Signal::ALL.into_iter().zip(Setting::TIER);
+        let own = tier.folder.as_ref().and_then(|folder| meta.schedule_of(folder));
         AdminTier {
             cluster: meta.cluster.clone(),
             state,
             folder: tier.folder,
-            backups_to: meta.backups.plan.as_ref().filter(|plan| plan.every_ms > 0).map(|plan| plan.to.clone()),
+            backups_to: own.or(meta.backups.plan.as_ref()).filter(|plan| plan.every_ms > 0).map(|plan| plan.to.clone()),
             local: local.map(|(signal, age)| (signal.as_str().to_owned(), age.text(meta.setting(age)))).collect(),
             nodes: self.cluster.tier_nodes().await.into_iter().map(node).collect(),
             last_sweep: tier.last_sweep.map(sweep),

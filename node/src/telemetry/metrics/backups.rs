@@ -14,9 +14,11 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
         "Time of the cluster's last backup that succeeded, in seconds of Unix time. 0 if there was none.",
         |cluster| seconds(cluster.meta().backups.last.as_ref().map_or(0, |(_, time_ms)| *time_ms)),
     ),
-    Metric::gauge("trine_backup_failed", "1 if the cluster's last backup has failed, otherwise 0.", |cluster| {
-        flag(cluster.meta().backups.has_failed)
-    }),
+    Metric::gauge(
+        "trine_backup_failed",
+        "1 if the cluster's last backup, or the tier's, has failed, otherwise 0.",
+        |cluster| flag(cluster.meta().backups.has_failed || cluster.meta().folders.tier.has_failed),
+    ),
     Metric::gauge(
         "trine_backup_interval_seconds",
         "Interval between the cluster's scheduled backups, in seconds. 0 without a schedule.",

@@ -2,6 +2,7 @@
 
 mod faults;
 mod losses;
+mod schedules;
 
 use std::path::PathBuf;
 
