@@ -127,7 +127,7 @@ async fn list(call: Call) -> Outcome {
     responses(
         (status = 204, description = "the deletion is cancelled"),
         (status = 404, description = "the tenant has no such deletion"),
-        (status = 409, description = "the deletion can no longer be cancelled")
+        (status = 400, description = "the deletion can no longer be cancelled")
     )
 )]
 async fn cancel(call: Call) -> Outcome {

@@ -226,7 +226,7 @@ async fn apply(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::Restored;
+    use crate::meta::{decode, encode};
 
     #[test]
     fn an_unconfirmed_cluster_only_hides_and_cancels() {
@@ -239,13 +239,9 @@ mod tests {
             Arc::make_mut(&mut meta.line_deletes).adopt(request);
         }
         assert_eq!(wanted(&meta), [Work::Announce(0), Work::Announce(1), Work::Remove(2), Work::EndWaits]);
-        meta.restored = Some(Restored {
-            from: String::new(),
-            at_ms: 0,
-            is_confirmed: false,
-            held_tokens: Default::default(),
-            access_mode: Default::default(),
-        });
+        // Only the metadata can build this record, so the test decodes it.
+        let restored = ("/b", 0_u64, false, meta.tokens.clone(), 0_u64);
+        meta.restored = Some(decode("restored", &encode(&restored)).unwrap());
         assert_eq!(wanted(&meta), [Work::Announce(0), Work::Announce(1)]);
     }
 

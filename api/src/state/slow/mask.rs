@@ -15,7 +15,7 @@ pub(super) fn without_values(query: &str) -> String {
                 let end = rest.find(|c: char| !c.is_alphanumeric() && c != '_' && c != '.').unwrap_or(rest.len());
                 let word = &rest[..end.max(first.len_utf8())];
                 let is_number = word.trim_start_matches('.').starts_with(|c: char| c.is_ascii_digit());
-                let is_long = word.bytes().filter(u8::is_ascii_hexdigit).count() > DIGITS_MAX;
+                let is_long = word.bytes().filter(u8::is_ascii_digit).count() > DIGITS_MAX;
                 (word.len(), if is_number && is_long { "?" } else { word })
             }
         };
