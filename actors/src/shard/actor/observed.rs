@@ -60,6 +60,7 @@ pub struct Observed {
     /// Blocks that this leader's next compactions need on its disk.
     pub wanted: ArcSwap<BTreeSet<String>>,
     pub marks: Marks,
+    /// One for each target of the archive, so that a failing directory costs the other no entry.
     pub unarchived: [Unarchived; 2],
 }
 
