@@ -139,7 +139,8 @@ impl Cluster {
             request.tenant == tenant
                 && !matches!(request.state, LineDeleteState::Cancelled | LineDeleteState::Processed)
                 && request.traces().is_some_and(|traces| {
-                    traces.ids.len() == DeleteTraces::IDS_MAX && traces.query_hash == Some(salted_hash(request.id, query))
+                    traces.ids.len() == DeleteTraces::IDS_MAX
+                        && traces.query_hash == Some(salted_hash(request.id, query))
                 })
         };
         self.context.meta().line_deletes.requests().iter().filter(is_part).map(|request| request.id).collect()

@@ -90,7 +90,11 @@ pub(super) async fn search(
 }
 
 /// Reads each trace whole, and leaves out the ids without spans.
-pub(super) async fn look_up(scatter: &Arc<dyn Scatter>, both: Both<'_>, ids: &BTreeSet<[u8; 16]>) -> Result<Matches, ApiError> {
+pub(super) async fn look_up(
+    scatter: &Arc<dyn Scatter>,
+    both: Both<'_>,
+    ids: &BTreeSet<[u8; 16]>,
+) -> Result<Matches, ApiError> {
     let mut matches = Matches::new();
     for side in [0_usize, 1] {
         let Some(ctx) = both[side] else { break };
