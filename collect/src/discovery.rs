@@ -29,6 +29,7 @@ pub use self::counters::{Counter, counters};
 pub use self::kubernetes::pod_watch::{NoNamespace, PodChange, PodWatch, PodWatchState};
 use super::config::discovery::StaticConfig;
 use super::config::{self, Duration as Interval};
+use crate::panics::COLLECTING;
 
 /// Label that holds the address of a target.
 pub const ADDRESS: &str = "__address__";
@@ -127,22 +128,22 @@ impl Discoverer {
         publisher("static_configs").publish(static_groups(&config.static_configs));
         let mut tasks = JoinSet::new();
         for config in &config.file_sd_configs {
-            tasks.spawn(file::run(config.clone(), publisher("file_sd_configs")));
+            tasks.spawn(follow(file::run, config.clone(), publisher("file_sd_configs")));
         }
         for config in &config.dns_sd_configs {
-            tasks.spawn(dns::run(config.clone(), publisher("dns_sd_configs")));
+            tasks.spawn(follow(dns::run, config.clone(), publisher("dns_sd_configs")));
         }
         for config in &config.http_sd_configs {
-            tasks.spawn(url::run(config.clone(), publisher("http_sd_configs")));
+            tasks.spawn(follow(url::run, config.clone(), publisher("http_sd_configs")));
         }
         for config in &config.kubernetes_sd_configs {
-            tasks.spawn(kubernetes::run(config.clone(), publisher("kubernetes_sd_configs")));
+            tasks.spawn(follow(kubernetes::run, config.clone(), publisher("kubernetes_sd_configs")));
         }
         for config in &config.docker_sd_configs {
-            tasks.spawn(docker::run(config.clone(), publisher("docker_sd_configs")));
+            tasks.spawn(follow(docker::run, config.clone(), publisher("docker_sd_configs")));
         }
         for config in &config.consul_sd_configs {
-            tasks.spawn(consul::run(config.clone(), publisher("consul_sd_configs")));
+            tasks.spawn(follow(consul::run, config.clone(), publisher("consul_sd_configs")));
         }
         Self { found, _tasks: tasks }
     }
@@ -153,7 +154,17 @@ impl Discoverer {
     }
 }
 
+/// Runs one source. Its last targets stay in use while it restarts after a panic.
+fn follow<C: Clone, F: Future<Output = ()>>(
+    run: impl Fn(C, Publisher) -> F,
+    config: C,
+    publisher: Publisher,
+) -> impl Future<Output = ()> {
+    COLLECTING.restart(move || run(config.clone(), publisher.clone()))
+}
+
 /// Place for the targets of one source.
+#[derive(Clone)]
 struct Publisher {
     job: Arc<str>,
     /// Key of the source in the configuration, such as `http_sd_configs`.

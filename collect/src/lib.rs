@@ -8,6 +8,7 @@
 //! discovery relabel              find targets; change labels
 //! kubernetes http certificate    clients
 //! config section secret names    prometheus.yml and its values
+//! panics                         restarts child tasks
 //! ```
 #[macro_use]
 pub mod section;
@@ -22,6 +23,7 @@ pub mod live;
 pub mod manifests;
 pub mod names;
 mod operator;
+pub mod panics;
 pub mod relabel;
 pub mod remote_write;
 pub mod scrape;

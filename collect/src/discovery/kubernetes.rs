@@ -29,6 +29,7 @@ use self::view::Stores;
 use super::{Publisher, Source};
 use crate::config::discovery::{KubernetesRole, KubernetesSdConfig};
 use crate::kubernetes::{Access, Error, Kind, Query, Watch, any_change, decode, own_namespace};
+use crate::panics::{COLLECTING, pass_on};
 
 /// Shortest time between two updates of the targets. The changes of a rollout are taken together.
 const UPDATE_EVERY: Duration = Duration::from_millis(500);
@@ -59,7 +60,8 @@ impl Shared {
         }
         let (sender, source) = watch::channel(Source::default());
         let mut task = JoinSet::new();
-        task.spawn(follow(config.clone(), sender));
+        let followed = config.clone();
+        task.spawn(COLLECTING.restart(move || follow(followed.clone(), sender.clone())));
         let shared = Arc::new(Self { runtime, config, source, _task: task });
         running.push(Arc::downgrade(&shared));
         shared
@@ -101,7 +103,7 @@ async fn follow(config: KubernetesSdConfig, sender: watch::Sender<Source>) {
         if stores.0.iter().all(|(_, store)| store.is_listed) {
             let built = tokio::task::spawn_blocking(move || (groups.update(&stores), groups));
             // The task only ends early when the runtime stops.
-            let Ok((current, known)) = built.await else { return };
+            let Some((current, known)) = pass_on(built.await) else { return };
             groups = known;
             let pause = match current {
                 Ok(current) => {

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{Access, Query, Store, reflector};
+use crate::panics::COLLECTING;
 
 /// Watches of this process. Jobs, Alertmanagers and the operator's objects have no common owner that could hold them.
 static RUNNING: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
@@ -37,7 +38,10 @@ impl Watch {
         let shared = running.iter().filter_map(Weak::upgrade).find(is_same).unwrap_or_else(|| {
             let (sender, store) = watch::channel(Store::new(&query));
             let mut task = JoinSet::new();
-            task.spawn(reflector::run(access.clone(), query.clone(), sender));
+            let (own_access, own_query) = (access.clone(), query.clone());
+            task.spawn(
+                COLLECTING.restart(move || reflector::run(own_access.clone(), own_query.clone(), sender.clone())),
+            );
             let shared = Arc::new(Shared { runtime, access: access.clone(), query, store, _task: task });
             running.push(Arc::downgrade(&shared));
             shared

@@ -21,6 +21,7 @@ use super::known::{Known, Scrape};
 use super::memory::Held;
 use super::target::Target;
 use super::writer::Lead;
+use crate::panics::{COLLECTING, RESTART_PAUSE};
 use crate::scrape::env::ScrapeEnv;
 
 /// Time that the last owner has to store a scrape that it has begun.
@@ -126,10 +127,20 @@ impl<G: ScrapeEnv> Drive<G> {
     pub(super) async fn run(mut self, pasts: Arc<Pasts>) {
         let owned = self.owned.clone();
         tokio::select! {
-            () = self.scrape_on(pasts) => {}
+            () = self.scrape_through_panics(pasts) => {}
             () = owned.gone.notified() => {}
         }
         self.end().await;
+    }
+
+    async fn scrape_through_panics(&mut self, mut pasts: Arc<Pasts>) {
+        while !COLLECTING.contain(self.scrape_on(pasts)).await {
+            // The known series may be half changed, so the target is taken over as if from another node.
+            (self.known, self.last_ms) = (None, None);
+            tokio::time::sleep(RESTART_PAUSE).await;
+            pasts = Arc::default();
+            pasts.expect(&self.owned.target);
+        }
     }
 
     async fn scrape_on(&mut self, pasts: Arc<Pasts>) {

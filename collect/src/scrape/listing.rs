@@ -13,6 +13,7 @@ use trine_store::model::Slot;
 use super::job::Job;
 use super::target::{NoTarget, Target};
 use crate::discovery::{Discoverer, Found, TargetGroup};
+use crate::panics::{COLLECTING, pass_on};
 
 /// Shortest time between two listings of a job.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -135,7 +136,8 @@ impl Lister {
         };
         let (sender, listing) = watch::channel(None);
         let mut task = JoinSet::new();
-        task.spawn(follow(job.clone(), discoverer.found(), sender));
+        let (listed, found) = (job.clone(), discoverer.found());
+        task.spawn(COLLECTING.restart(move || follow(listed.clone(), found.clone(), sender.clone())));
         Self { job, discoverer, listing, _task: task }
     }
 
@@ -155,7 +157,7 @@ async fn follow(job: Arc<Job>, mut found: watch::Receiver<Found>, sender: watch:
             job.target_count.store(listing.distinct_count(), Ordering::Relaxed);
             Arc::new(listing)
         });
-        let Ok(listing) = listed.await else { return };
+        let Some(listing) = pass_on(listed.await) else { return };
         before = listing.clone();
         sender.send_replace(Some(listing));
         tokio::time::sleep(PAUSE).await;

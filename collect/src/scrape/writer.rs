@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::samples::Samples;
 use super::{Promise, Scraper};
+use crate::panics::COLLECTING;
 use crate::scrape::env::ScrapeEnv;
 
 /// Longest time that a scrape waits for others that have begun.
@@ -124,7 +125,7 @@ pub(super) async fn run<G: ScrapeEnv>(scraper: &Arc<Scraper<G>>) {
         tokio::time::timeout(GATHER, is_complete).await.unwrap_or_default();
         let mut state = writer.state();
         state.samples = 0;
-        writes.spawn(write(scraper.clone(), std::mem::take(&mut state.waiting)));
+        writes.spawn(COLLECTING.contain(write(scraper.clone(), std::mem::take(&mut state.waiting))));
         while writes.try_join_next().is_some() {}
     }
 }
