@@ -26,6 +26,7 @@ use crate::context::NodeContext;
 use crate::error::chain;
 use crate::gossip::Peer;
 use crate::host::clock::unix_ms;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{self, Command, LeavingReplica, META_SHARD, MetaState, Setting, SettingsRows, ShardRecord};
 use crate::placement::planner::{Goals, Policy, Situation};
 
@@ -35,13 +36,19 @@ const ASK_OFTEN: Duration = Duration::from_secs(1);
 /// Changes of the metadata and of the living nodes within this time are looked at together.
 const CALM: Duration = Duration::from_millis(100);
 
+/// Starts the balancer. Followers run it too, because they note absent nodes and limit their copies.
+pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("balancer"), context.clone(), run);
+}
+
 /// Runs on every node until it is aborted, and works where the metadata's leader is.
-pub(crate) async fn run(context: Arc<NodeContext>) {
+async fn run(context: Arc<NodeContext>, job: Job) {
     let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
     let Some(mut live) = context.gossip.get().map(|gossip| gossip.live()) else { return };
     let mut balancer = Balancer { context, known: None, drained: Drained::default(), is_busy: false, leaving: 0 };
     loop {
         balancer.is_busy = balancer.round().await;
+        job.succeed();
         let pause = balancer.pause();
         tokio::select! {
             () = tokio::time::sleep(pause) => {}

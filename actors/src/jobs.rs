@@ -4,9 +4,12 @@
 //! Work must bear being cancelled at any `.await`, and being repeated.
 mod backoff;
 pub(crate) mod cursor;
+mod provoke;
 mod situation;
 mod status;
 mod tasks;
+#[cfg(test)]
+mod tests;
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub(crate) use self::backoff::{Backoff, Failure};
+pub(crate) use self::provoke::provoke;
 pub(crate) use self::situation::{Led, Situation};
 pub(crate) use self::status::{Board, Job};
 use crate::context::NodeContext;
@@ -30,6 +34,13 @@ pub(crate) struct JobSpec {
     /// The job does not start while the cluster has a lower feature level.
     pub(crate) level: Level,
     pub(crate) in_restore: InRestore,
+}
+
+impl JobSpec {
+    /// A job of every node, at every level, and also during a restore.
+    pub(crate) const fn always(name: &'static str) -> Self {
+        Self { name, owner: Owner::EveryNode, level: Level::FIRST, in_restore: InRestore::Runs }
+    }
 }
 
 /// The nodes that run a job.
@@ -94,10 +105,9 @@ impl Jobs {
     pub(crate) fn new(context: &Arc<NodeContext>, board: Arc<Board>) -> Self {
         let (sender, situation) = watch::channel(Situation::read(context));
         let jobs = Self { board, situation, tasks: Mutex::default() };
-        let spec =
-            JobSpec { name: "leaders", owner: Owner::EveryNode, level: Level::FIRST, in_restore: InRestore::Runs };
-        let context = context.clone();
-        jobs.supervise(spec, move || situation::follow(context.clone(), sender.clone()));
+        jobs.supervise_with(JobSpec::always("leaders"), context.clone(), move |context, job| {
+            situation::follow(context, sender.clone(), job)
+        });
         jobs
     }
 
@@ -108,18 +118,33 @@ impl Jobs {
 
     /// Runs a service that has its own loop, and calls `run` again after a panic. A service that returns is done.
     ///
-    /// The future must own its child tasks, so that they end with it, and must pass their panics on.
+    /// The future must own its child tasks, so that they end with it. It passes their panics on, or contains them
+    /// and has them counted by [`Job::adopt`].
     pub(crate) fn supervise<F>(&self, spec: JobSpec, run: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = ()> + Send + 'static,
     {
         self.repeat(spec, move || {
-            let service = run();
+            let service = Box::pin(run());
             async move {
                 service.await;
                 Ok(Next::Never)
             }
         });
+    }
+
+    /// Does the same as [`Self::supervise`]. Each run gets a clone of `shared`, and the handle to report its rounds.
+    pub(crate) fn supervise_with<S, F>(
+        &self,
+        spec: JobSpec,
+        shared: S,
+        run: impl Fn(S, Job) -> F + Send + Sync + 'static,
+    ) where
+        S: Clone + Send + Sync + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let job = self.job(spec);
+        self.supervise(spec, move || run(shared.clone(), job.clone()));
     }
 
     /// Runs one task that takes step after step.

@@ -139,6 +139,7 @@ impl Reconciler {
             None => return,
         };
         while !*stop.borrow() {
+            crate::jobs::provoke("reconciler", &self.context.meta());
             self.round().await;
             tokio::select! {
                 _ = ticks.tick() => continue,

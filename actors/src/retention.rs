@@ -16,6 +16,7 @@ use trine_store::shard::{BlockEntry, Manifest, cutoff_of_bytes};
 use self::size_limits::SizeLimits;
 use crate::config::Retention;
 use crate::context::NodeContext;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{MetaState, Setting};
 use crate::shard::{Room, ShardHandle, unit_of};
 
@@ -121,8 +122,15 @@ async fn own_room(context: &NodeContext, room: &Room, limits: &SizeLimits, now_m
     from_ms
 }
 
+/// Starts the job that applies the size limits.
+pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, room: Arc<Room>, limits: Arc<SizeLimits>) {
+    jobs.supervise_with(JobSpec::always("size_limits"), context.clone(), move |context, job| {
+        keep(context, room.clone(), limits.clone(), job)
+    });
+}
+
 /// Keeps up to date from when on there is room, here and everywhere.
-pub(crate) async fn keep(context: Arc<NodeContext>, room: Arc<Room>, limits: Arc<SizeLimits>) {
+async fn keep(context: Arc<NodeContext>, room: Arc<Room>, limits: Arc<SizeLimits>, job: Job) {
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -134,6 +142,7 @@ pub(crate) async fn keep(context: Arc<NodeContext>, room: Arc<Room>, limits: Arc
         let from_ms = own_room(&context, &room, &limits, now_ms).await;
         gossip.announce_room(from_ms);
         room.rewind(now_ms);
+        job.succeed();
         if is_for_tier(&context) {
             continue;
         }

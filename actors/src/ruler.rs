@@ -25,16 +25,18 @@ mod time;
 mod times;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tracing::warn;
 use trine_collect::config::{Loaded, RemoteWrites};
 use trine_collect::live::Configuration;
+use trine_collect::panics::{ChildPanics, RESTART_PAUSE};
 use trine_collect::scrape::Unstored;
 use trine_query::go::template::url_encode;
 use trine_query::panics;
@@ -51,6 +53,7 @@ use crate::gossip::Peer;
 use crate::ingest::router::Router;
 use crate::ingest::spread::Spreader;
 use crate::integrity::ledger::NodeLedger;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::StoredGroups;
 use crate::scatter::ClusterScatter;
 use crate::shard::ShardHandle;
@@ -68,10 +71,11 @@ pub use states::{GroupCounts, Last, RuledGroup, Shown};
 
 /// Time for which the files of two nodes may differ, because they change one after the other.
 const FILES_PATIENCE: Duration = Duration::from_secs(60);
-/// Pause of a group that has panicked outside of its rules.
-const PANIC_PAUSE: Duration = Duration::from_secs(10);
 /// Interval at which a node looks which groups it owns.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// Panics of groups outside of their rules, and of the senders of alerts.
+static PANICS: ChildPanics = ChildPanics::none();
 
 /// Everything besides the rules that their evaluation depends on.
 #[derive(Debug, Default, PartialEq)]
@@ -142,6 +146,23 @@ impl Drop for Running {
     }
 }
 
+/// Starts the jobs of rules. They are apart, so that the panic of one leaves the others running.
+pub(crate) fn start(jobs: &Jobs, ruler: &Arc<Ruler>) {
+    let rules = JobSpec::always("rules");
+    jobs.job(rules).adopt(&PANICS);
+    jobs.supervise_with(rules, ruler.clone(), Ruler::evaluate_own);
+    jobs.supervise_with(JobSpec::always("backfills"), ruler.clone(), Ruler::backfills);
+    jobs.supervise_with(JobSpec::always("configuration"), ruler.clone(), |ruler: Arc<Ruler>, _| async move {
+        ruler.configuration.follow().await
+    });
+    // A restart counts as a short outage, and not as one since the start of the node.
+    let is_restart = AtomicBool::new(false);
+    jobs.supervise_with(JobSpec::always("outages"), ruler.clone(), move |ruler: Arc<Ruler>, job| {
+        let since_ms = if is_restart.swap(true, Ordering::Relaxed) { ruler.clock().now_ms() } else { ruler.started_ms };
+        ruler.watch_outages(since_ms, job)
+    });
+}
+
 impl Ruler {
     pub(crate) fn new(
         context: Arc<NodeContext>,
@@ -178,11 +199,10 @@ impl Ruler {
     }
 
     /// Evaluates groups until the task is aborted.
-    pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(self.watch_outages(), self.configuration.follow(), self.evaluate_own(), self.backfills());
-    }
-
-    async fn evaluate_own(self: &Arc<Self>) {
+    async fn evaluate_own(self: Arc<Self>, job: Job) {
+        // The groups of a run that has panicked have ended with it.
+        self.shown().clear();
+        let mut ending = JoinSet::new();
         let mut configured = self.configuration.subscribe();
         let mut stored = None;
         let mut differing = Differing::default();
@@ -205,13 +225,15 @@ impl Ruler {
                 }
                 self.want(&loaded, differing.without(&loaded.config.global.external_labels), &groups);
             }
-            self.settle(&mut running);
+            self.settle(&mut running, &mut ending);
+            while ending.try_join_next().is_some() {}
             let strangers = labels::other_files(&self.context.live(), self.context.node_id());
             if strangers.is_empty() {
                 same_since = Instant::now();
             }
             let is_long = same_since.elapsed() > FILES_PATIENCE;
             *self.strangers() = if is_long { strangers } else { Vec::new() };
+            job.succeed();
         }
     }
 
@@ -308,7 +330,7 @@ impl Ruler {
     }
 
     /// Starts and ends the evaluation of groups, so that this node evaluates what it owns.
-    fn settle(self: &Arc<Self>, running: &mut BTreeMap<GroupKey, Running>) {
+    fn settle(self: &Arc<Self>, running: &mut BTreeMap<GroupKey, Running>, ending: &mut JoinSet<bool>) {
         let wanted = self.wanted.load_full();
         let handles = self.context.handles();
         let leads = |key: &GroupKey| {
@@ -320,7 +342,7 @@ impl Ruler {
         let before = running.len();
         for (key, group) in running.iter().filter(|(key, _)| !wanted.groups.contains_key(key) && leads(key)) {
             let interval_ms = group.group.group.interval_ms.unwrap_or(group.around.interval_ms);
-            tokio::spawn(self.clone().end(key.clone(), group.shown.state(), interval_ms));
+            ending.spawn(PANICS.contain(self.clone().end(key.clone(), group.shown.state(), interval_ms)));
         }
         running.retain(|key, group| wanted.groups.contains_key(key) && !group.task.is_finished() && leads(key));
         let mut has_changed = running.len() != before;
@@ -352,8 +374,8 @@ impl Ruler {
         let drive = Drive::new(self.clone(), key.clone(), group.clone(), around.clone(), shown.clone());
         let task = tokio::spawn(async move {
             // The next look starts the group again if this node still owns it.
-            if panics::contain_async(drive.run(state)).await.is_err() {
-                tokio::time::sleep(PANIC_PAUSE).await;
+            if !PANICS.contain(drive.run(state)).await {
+                tokio::time::sleep(RESTART_PAUSE).await;
             }
         });
         Running { group: group.clone(), around: around.clone(), shown, task }

@@ -15,7 +15,9 @@ use trine_store::model::{Labels, Signal, Slot};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use self::states::{own_targets, targets};
-use trine_collect::scrape::{Memory, Policy, Samples, ScrapeEnv, Terms};
+use trine_collect::live::Configuration;
+use trine_collect::panics::COLLECTING;
+use trine_collect::scrape::{Memory, Policy, Samples, ScrapeEnv, Scraper, Terms};
 use trine_store::shard::ShardView;
 
 use crate::config::RulerClock;
@@ -24,12 +26,20 @@ use crate::host::clock::unix_ms;
 use crate::ingest::limits::Limits;
 use crate::ingest::router::Router;
 use crate::integrity::ledger::NodeLedger;
+use crate::jobs::{JobSpec, Jobs};
 use crate::meta::Setting;
 use crate::shard::Room;
 
 /// Time limit of the query for the last scrapes. The targets of a new owner wait for it.
 const PAST_PATIENCE: Duration = Duration::from_secs(2);
 const SERIES_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Starts the job that scrapes.
+pub(crate) fn start(jobs: &Jobs, scraper: Arc<Scraper<ClusterEnv>>, configuration: &Configuration) {
+    let (spec, configured) = (JobSpec::always("scraper"), configuration.subscribe());
+    jobs.job(spec).adopt(&COLLECTING);
+    jobs.supervise(spec, move || scraper.clone().run(configured.clone()));
+}
 
 pub(crate) struct ClusterEnv {
     pub(crate) context: Arc<NodeContext>,

@@ -26,6 +26,7 @@ use crate::context::NodeContext;
 use crate::context::file_settings::FileSettings;
 use crate::error::chain;
 use crate::host::level::Level;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{Command, MetaState, Setting, SettingValue, SettingsRows, SettingsTable};
 use crate::rpc::proto;
 use crate::shard::Expiry;
@@ -46,8 +47,15 @@ pub(crate) fn founding_rows(config: &ClusterConfig) -> Option<SettingsRows> {
     Some(rows)
 }
 
+/// Starts the job that applies the settings and keeps the trusted time.
+pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, expiry: Arc<Expiry>) {
+    jobs.supervise_with(JobSpec::always("settings"), context.clone(), move |context, job| {
+        keep(context, expiry.clone(), job)
+    });
+}
+
 /// Keeps the settings of this node up to date.
-pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
+async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>, job: Job) {
     let (known, indexes) = (BTreeMap::new(), BTreeMap::new());
     let mut keeper = Keeper {
         started: Instant::now(),
@@ -67,6 +75,7 @@ pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
         loop {
             ticks.tick().await;
             keeper.round().await;
+            job.succeed();
         }
     };
     tokio::join!(rounds, time::watch(&context));

@@ -9,6 +9,7 @@ use crate::config::ClusterConfig;
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::host::level::Level;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::Command;
 
 const VOTERS_MIN: usize = 3;
@@ -20,8 +21,13 @@ pub(super) fn are_expected(config: &ClusterConfig, level: Level) -> bool {
     level >= Level::THIRD && config.bootstrap_expect.min(config.replication_factor) >= VOTERS_MIN
 }
 
+/// Starts the job that opens a new cluster.
+pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("founding"), context.clone(), open_when_there);
+}
+
 /// Runs on every node until the cluster is open, and works on the metadata's leader.
-pub(super) async fn open_when_there(context: Arc<NodeContext>) {
+async fn open_when_there(context: Arc<NodeContext>, job: Job) {
     let Some(metadata) = context.meta.get() else { return };
     loop {
         let meta = context.meta();
@@ -38,6 +44,7 @@ pub(super) async fn open_when_there(context: Arc<NodeContext>) {
                 Err(error) => debug!(error = chain(&error), "the new cluster was not opened, retrying"),
             }
         }
+        job.succeed();
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }

@@ -16,6 +16,7 @@ use crate::context::NodeContext;
 use crate::error::{PeerError, chain};
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{Command, META_SHARD, MetaState};
 use crate::reconciler::heir;
 
@@ -200,8 +201,14 @@ impl Turn<'_> {
     }
 }
 
+/// Starts the jobs that prepare a stop, and that clean up after one.
+pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("stop_permits"), context.clone(), return_permits);
+    jobs.supervise_with(JobSpec::always("hand_over"), context.clone(), lead_nothing_when_asked);
+}
+
 /// Gives the permit of an earlier process back once this one is ready. Runs until it is aborted.
-pub(super) async fn return_permits(context: Arc<NodeContext>) {
+async fn return_permits(context: Arc<NodeContext>, job: Job) {
     let node = context.node_id();
     let Some(mut state) = context.meta.get().map(|metadata| metadata.state.clone()) else { return };
     let is_used = |meta: &Arc<MetaState>| {
@@ -212,15 +219,16 @@ pub(super) async fn return_permits(context: Arc<NodeContext>) {
         let meta = context.meta();
         if is_used(&meta) && context.ready().is_ok() {
             let command = Command::SetStopPermit { node, permit: None, changes: meta.stops.changes };
-            if let Err(error) = context.meta_command(&command).await {
-                debug!(error = chain(&error), "the permit to stop was not given back, retrying");
+            match context.meta_command(&command).await {
+                Ok(_) => job.succeed(),
+                Err(error) => debug!(error = chain(&error), "the permit to stop was not given back, retrying"),
             }
         }
     }
 }
 
 /// Leads nothing while this node is leaving or in maintenance. Runs until it is aborted.
-pub(super) async fn lead_nothing_when_asked(context: Arc<NodeContext>) {
+async fn lead_nothing_when_asked(context: Arc<NodeContext>, job: Job) {
     let mut asked: BTreeMap<u32, Instant> = BTreeMap::new();
     // A change of voters that began just before shows up by the next look.
     let mut had_heir: BTreeSet<u32> = BTreeSet::new();
@@ -231,6 +239,7 @@ pub(super) async fn lead_nothing_when_asked(context: Arc<NodeContext>) {
             _ = looks.tick() => {}
             Ok(()) = leaving.changed() => looks.reset(),
         }
+        job.succeed();
         if !context.yields_leaders() {
             had_heir.clear();
             continue;

@@ -11,6 +11,7 @@ use crate::context::NodeContext;
 use crate::error::chain;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{Command, MetaState, NewOperation, Steering, Work};
 
 /// Interval at which a running node looks for a reason to read the scale.
@@ -25,9 +26,14 @@ impl Cluster {
     }
 }
 
+/// Starts the job that follows the size of a StatefulSet.
+pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("scale_in"), context.clone(), watch);
+}
+
 /// Follows the scale on a pod that has returned, and on the metadata's leader for pods that ended before they could drain
 /// themselves. Runs until the node leaves.
-pub(super) async fn watch(context: Arc<NodeContext>) {
+async fn watch(context: Arc<NodeContext>, job: Job) {
     let Some(metadata) = context.meta.get() else { return };
     let mut scale = Scale::Unknown;
     while !*context.leaving.borrow() {
@@ -39,6 +45,7 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
             scale = earlier.refresh(&context).await;
             follow(&context, &scale).await;
         }
+        job.succeed();
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }

@@ -14,6 +14,7 @@ use crate::ingest::router::Router;
 use crate::ingest::spread::Spreader;
 use crate::integrity::ledger::NodeLedger;
 use crate::integrity::scrub::Scrubber;
+use crate::jobs::{Board, Job};
 use crate::keep::Copier;
 use crate::reconciler;
 use crate::reconciler::salvage::Salvage;
@@ -25,6 +26,7 @@ use crate::shard::{Expiry, HotStreams, Merges, NewBlocks, Room};
 use crate::tier::Keeper;
 
 pub(crate) struct Services {
+    pub(super) jobs: Arc<Board>,
     pub(super) router: Router,
     pub(super) registers: ClusterRegisters,
     pub(super) scatter: ClusterScatter,
@@ -53,14 +55,14 @@ pub(crate) struct Services {
 
 impl Services {
     /// Writes metrics from traces for as long as the node runs. Their samples count as received by this node.
-    pub(super) async fn generate(self: Arc<Self>) {
+    pub(super) async fn generate(self: Arc<Self>, job: Job) {
         let services = &*self;
         let write = |parts: Vec<(u32, bytes::Bytes)>| async move {
             let on_their_way = services.ledger.intake.begin(parts.iter().map(|(_, part)| part));
             on_their_way.acknowledge(&services.router.write(parts).await?);
             Ok(())
         };
-        self.generators.run(write).await;
+        self.generators.run(job, write).await;
     }
 
     pub(super) fn new(context: &Arc<NodeContext>) -> Self {
@@ -98,6 +100,7 @@ impl Services {
             scraper,
             ruler,
             limits,
+            jobs: Arc::new(Board::new(&config.node_name)),
             generators,
             registers: ClusterRegisters::new(context.clone()),
             router,

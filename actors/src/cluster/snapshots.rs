@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::join_all;
-use tracing::{info, warn};
+use tracing::info;
 use trine_raft::GroupStatus;
 use trine_store::shard::{BLOCKS_DIR, MANIFEST_FILE, Manifest};
 
 use super::Cluster;
 use crate::context::NodeContext;
 use crate::host::disk::SNAPSHOTS_DIR;
+use crate::jobs::{Failure, Job, JobSpec, Jobs};
 use crate::shard::{PoolError, ShardHandle};
 
 /// A block that is compacted away meanwhile is left out of another try.
@@ -78,16 +79,28 @@ async fn until_sealed(handle: &ShardHandle, index: Option<u64>) {
     handle.finish_seals().await.ok();
 }
 
+/// Starts the job that removes old snapshots.
+pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("snapshots"), context.clone(), expire);
+}
+
 /// Removes snapshots that are older than the configuration allows. They keep blocks on the disk that compactions and
 /// retention have dropped. Runs until it is aborted.
-pub(super) async fn expire(context: Arc<NodeContext>) {
+async fn expire(context: Arc<NodeContext>, job: Job) {
     let keep = Duration::from_millis(context.config.snapshots_keep_ms);
+    let mut backoff = job.backoff("");
     while !keep.is_zero() {
         let dir = context.config.data_dir.join(SNAPSHOTS_DIR);
         let own = context.clone();
         let is_old = move |made_ms| own.clocks.age_ms(made_ms) > own.config.snapshots_keep_ms;
-        if let Ok(Err(error)) = context.pool.run(move || remove_older(&dir, is_old)).await {
-            warn!(%error, "a snapshot that has expired could not be removed");
+        match context.pool.run(move || remove_older(&dir, is_old)).await {
+            Ok(Ok(_)) => backoff.succeed(),
+            Ok(Err(error)) => {
+                backoff.fail(Failure::new(format!("remove an expired snapshot: {error}")).lasting());
+            }
+            Err(error) => {
+                backoff.fail(error);
+            }
         }
         tokio::time::sleep(keep.min(EXPIRE_EVERY)).await;
     }

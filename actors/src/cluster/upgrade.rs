@@ -15,6 +15,7 @@ use crate::error::{Error, PeerError, chain, io_error};
 use crate::host::clock::unix_ms;
 use crate::host::identity::Identity;
 use crate::host::level::{Level, as_absent, let_older_releases_in, number_of, shut_older_releases_out};
+use crate::jobs::{Failure, Job, JobSpec, Jobs};
 use crate::meta::{self, Command, NodeRecord};
 use crate::rpc::{answer, proto};
 
@@ -260,21 +261,30 @@ async fn finalize(context: &NodeContext, is_asked: bool, lost: &[String]) -> Res
     raised
 }
 
+/// Starts the job that ends an upgrade.
+pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("upgrade"), context.clone(), finalize_in_time);
+}
+
 /// Finalises an upgrade once all nodes have run the new release for a day. Runs on every node, works on the metadata's leader.
-pub(super) async fn finalize_in_time(context: Arc<NodeContext>) {
+async fn finalize_in_time(context: Arc<NodeContext>, job: Job) {
     let mut looks = tokio::time::interval(LOOK_EVERY);
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut was_prepared = false;
+    let mut backoff = job.backoff("");
     loop {
         looks.tick().await;
         was_prepared = undo_stale_preparation(&context, was_prepared);
         let leads = context.meta.get().is_some_and(|meta| meta.group.status().is_leader);
         if !leads || context.started.elapsed() < TRIAL || context.meta().level >= Level::NEWEST {
+            backoff.succeed();
             continue;
         }
         let due = view(&context, &[]).await.finalize_at_ms.is_some_and(|at_ms| at_ms <= unix_ms());
         if due && let Err(error) = finalize(&context, false, &[]).await {
-            warn!(error = chain(&error), "the upgrade could not be finalised, trying again");
+            backoff.fail(Failure::new(format!("finalise the upgrade: {}", chain(&error))).lasting());
+        } else {
+            backoff.succeed();
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Tasks that watch over a running node. Those that wait for other nodes are apart from those that must not.
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{info, warn};
+use trine_collect::panics::pass_on;
 use trine_raft::Multi;
 use trine_store::wal::WalStats;
 
@@ -14,6 +14,7 @@ use super::membership::update_own_record;
 use crate::context::{NodeContext, NodeLog};
 use crate::host::level::Level;
 use crate::host::watchdog::{RuntimeKind, Watching};
+use crate::jobs::{Failure, Job, JobSpec, Jobs};
 use crate::meta::{MetaState, write_spare};
 use crate::reconciler::end_process;
 use crate::shard::Arbiters;
@@ -30,9 +31,27 @@ const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(1);
 const SPARE_BYTES_PER_S: u64 = 1 << 20;
 const SPARE_RETRY: Duration = Duration::from_secs(60);
 
+/// Starts the watches. `log_pressure` gets the streams that hold the log back.
+pub(super) fn start(
+    jobs: &Jobs,
+    context: &Arc<NodeContext>,
+    log: &Arc<NodeLog>,
+    log_pressure: watch::Sender<Vec<u64>>,
+) {
+    let log = log.clone();
+    jobs.supervise_with(JobSpec::always("readiness"), context.clone(), move |context, job| {
+        watch_node(context, log.clone(), log_pressure.clone(), job)
+    });
+    jobs.supervise_with(JobSpec::always("membership"), context.clone(), watch_membership);
+    jobs.supervise_with(JobSpec::always("disk_usage"), context.clone(), measure_disk);
+    jobs.supervise_with(JobSpec::always("metadata_purge"), context.clone(), purge_metadata_log);
+    jobs.supervise_with(JobSpec::always("metadata_export"), context.clone(), keep_spare_export);
+}
+
 /// Keeps the account of the disk, what is announced, and what holds the log back up to date. Waits for no other node.
-pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log_pressure: watch::Sender<Vec<u64>>) {
-    let was_ready = AtomicBool::new(false);
+async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log_pressure: watch::Sender<Vec<u64>>, job: Job) {
+    // After a panic, gossip may still announce the readiness of the run before.
+    let mut was_ready = context.live().get(&context.node_id()).is_some_and(|own| own.ready);
     let mut syncs = Syncs::default();
     let mut ticks = tokio::time::interval(LOOK_EVERY);
     loop {
@@ -45,7 +64,7 @@ pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log
         let are_heads_large = context.budget.facts_bytes() > context.budget.shares.heads_soft;
         context.fetches.set_pressed(are_heads_large || syncs.are_slow(log.wal.stats()));
         let ready = context.ready().is_ok();
-        if was_ready.swap(ready, Ordering::Relaxed) != ready {
+        if std::mem::replace(&mut was_ready, ready) != ready {
             info!(ready, "readiness changed");
             if let Some(gossip) = context.gossip.get() {
                 gossip.announce(&context.cluster_id(), ready);
@@ -57,6 +76,7 @@ pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log
             *known = laggards;
             changed
         });
+        job.succeed();
     }
 }
 
@@ -95,7 +115,7 @@ impl Syncs {
 }
 
 /// Keeps this node's record in the metadata up to date, and ends the process if the cluster has let the node go.
-pub(super) async fn watch_membership(context: Arc<NodeContext>) {
+async fn watch_membership(context: Arc<NodeContext>, job: Job) {
     let mut ticks = tokio::time::interval(LOOK_EVERY);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut warned = None;
@@ -108,44 +128,50 @@ pub(super) async fn watch_membership(context: Arc<NodeContext>) {
             gone_checked = Instant::now();
             context.leave_if_gone().await;
         }
+        job.succeed();
     }
 }
 
 /// Keeps the size of the data directory up to date.
-pub(super) async fn measure_disk(context: Arc<NodeContext>) {
+async fn measure_disk(context: Arc<NodeContext>, job: Job) {
     let mut ticks = tokio::time::interval(MEASURE_EVERY);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let disk = context.disk.clone();
-        if let Err(error) = tokio::task::spawn_blocking(move || disk.measure()).await {
-            warn!(%error, "the data directory was not measured");
-        }
+        pass_on(tokio::task::spawn_blocking(move || disk.measure()).await);
+        job.succeed();
     }
 }
 
 /// Purges the metadata log behind its exports.
-pub(super) async fn purge_metadata_log(context: Arc<NodeContext>) {
+async fn purge_metadata_log(context: Arc<NodeContext>, job: Job) {
     let Some(meta) = context.meta.get() else { return };
     let mut exports = meta.machine.watch_exports();
+    let mut backoff = job.backoff("");
     while exports.changed().await.is_ok() {
         let index = *exports.borrow_and_update();
         let done = async {
             meta.group.snapshot_taken().await?;
             meta.group.purge_through(index).await
         };
-        if let Err(error) = done.await {
-            warn!(%error, "the metadata log was not purged");
+        match done.await {
+            Ok(()) => backoff.succeed(),
+            Err(error) => {
+                exports.mark_changed();
+                tokio::time::sleep(backoff.fail(error)).await;
+            }
         }
     }
 }
 
 /// Keeps a recent export for a recovery. The group's own export may be 64 entries old.
-pub(super) async fn keep_spare_export(context: Arc<NodeContext>) {
+async fn keep_spare_export(context: Arc<NodeContext>, job: Job) {
     let Some(meta) = context.meta.get() else { return };
     let mut changes = meta.state.clone();
     changes.mark_changed();
     let mut written = MetaState::default();
+    let mut backoff = job.backoff("");
     while changes.changed().await.is_ok() {
         // During a replay, the file is newer than the state.
         while !meta.group.has_caught_up() {
@@ -155,6 +181,7 @@ pub(super) async fn keep_spare_export(context: Arc<NodeContext>) {
         let state = MetaState::clone(&changes.borrow_and_update());
         let state = MetaState { elections: Default::default(), writers: Default::default(), ..state };
         if state.level < Level::FOURTH || state == written {
+            backoff.succeed();
             continue;
         }
         let (machine, dir) = (meta.machine.clone(), context.config.data_dir.clone());
@@ -162,15 +189,17 @@ pub(super) async fn keep_spare_export(context: Arc<NodeContext>) {
             let bytes = machine.export_bytes();
             write_spare(&dir, &bytes).map(|()| bytes.len() as u64)
         };
-        let pause = match tokio::task::spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
+        let Some(outcome) = pass_on(tokio::task::spawn_blocking(write).await) else { return };
+        let pause = match outcome {
             Ok(bytes) => {
                 written = state;
+                backoff.succeed();
                 Duration::from_secs(bytes.div_ceil(SPARE_BYTES_PER_S))
             }
             Err(error) => {
-                warn!(%error, "the spare export of the metadata could not be written, retrying");
                 changes.mark_changed();
-                SPARE_RETRY
+                let failure = Failure::new(format!("write the spare export of the metadata: {error}"));
+                backoff.fail(failure.lasting().retry_after(SPARE_RETRY))
             }
         };
         tokio::time::sleep(pause).await;

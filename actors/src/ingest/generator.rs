@@ -27,6 +27,7 @@ use crate::context::NodeContext;
 use crate::error::WriteError;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::jobs::Job;
 use crate::meta::MetaState;
 use crate::shard::ShardHandle;
 
@@ -86,7 +87,7 @@ impl Generators {
     }
 
     /// Collects in every interval, and stores the samples by `write`.
-    pub(crate) async fn run<F>(&self, write: impl Fn(Vec<(u32, Bytes)>) -> F)
+    pub(crate) async fn run<F>(&self, job: Job, write: impl Fn(Vec<(u32, Bytes)>) -> F)
     where
         F: Future<Output = Result<(), WriteError>>,
     {
@@ -110,6 +111,7 @@ impl Generators {
                             (handle.shard, due)
                         });
                     }
+                    job.succeed();
                 }
             }
         }

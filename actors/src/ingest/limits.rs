@@ -20,6 +20,7 @@ use trine_store::model::signal::key_hash;
 
 use crate::context::NodeContext;
 use crate::error::PeerError;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::MetaState;
 use crate::rpc::{answer, proto};
 use bucket::Rate;
@@ -66,6 +67,11 @@ pub(crate) struct Limits {
     rooms: Rooms,
 }
 
+/// Starts the job that shares the counts of series.
+pub(crate) fn start(jobs: &Jobs, limits: &Arc<Limits>) {
+    jobs.supervise_with(JobSpec::always("limits"), limits.clone(), Limits::run);
+}
+
 impl Limits {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
         let counts = Mutex::new(Counts::new(Instant::now()));
@@ -80,7 +86,7 @@ impl Limits {
     }
 
     /// Reports active series, and forgets what is not used any more.
-    pub(crate) async fn run(self: Arc<Self>) {
+    async fn run(self: Arc<Self>, job: Job) {
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut nodes = self.ready_nodes();
@@ -95,6 +101,7 @@ impl Limits {
             let now = Instant::now();
             self.counts().sweep(now);
             self.gates.sweep(now);
+            job.succeed();
         }
     }
 

@@ -16,6 +16,7 @@ use crate::context::{COMMAND_PATIENCE, NodeContext};
 use crate::error::chain;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ns;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{self, Command, Reply, StreamPlaces};
 use crate::shard::{Hot, HotStreams};
 
@@ -61,13 +62,18 @@ pub(crate) struct Spreader {
     settling: tokio::sync::Mutex<()>,
 }
 
+/// Starts the job that spreads hot log streams.
+pub(crate) fn start(jobs: &Jobs, spreader: &Arc<Spreader>) {
+    jobs.supervise_with(JobSpec::always("spread"), spreader.clone(), Spreader::run);
+}
+
 impl Spreader {
     pub(crate) fn new(context: Arc<NodeContext>, hot: Arc<HotStreams>) -> Self {
         Self { context, hot, settling: tokio::sync::Mutex::new(()) }
     }
 
     /// Runs until the node stops.
-    pub(crate) async fn run(&self) {
+    async fn run(self: Arc<Self>, job: Job) {
         let lead = Duration::from_millis(self.context.config.spread_lead_ms);
         let mut ticks = tokio::time::interval((lead / 8).clamp(TRY_AGAIN, LOOK_EVERY_MAX));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -81,6 +87,7 @@ impl Spreader {
             for hot in self.hot.close_window(self.context.config.spread_bytes_per_second) {
                 self.spread_hot(&hot).await;
             }
+            job.succeed();
         }
     }
 

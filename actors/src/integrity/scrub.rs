@@ -8,6 +8,8 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tracing::{info, warn};
+use trine_collect::panics::ChildPanics;
+use trine_query::panics::Panicked;
 use trine_store::shard::{BLOCKS_DIR, BlockDamage, BlockEntry, FileCheck, entry_of};
 
 use crate::context::NodeContext;
@@ -15,6 +17,7 @@ use crate::context::background::Background;
 use crate::error::chain;
 use crate::host::clock::unix_ms;
 use crate::host::pace::Pace;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::rpc::proto::{ScrubFinding, ScrubReply};
 use crate::shard::{Complaint, ShardHandle, WorkError};
 
@@ -26,10 +29,20 @@ const FINDINGS_MAX: usize = 256;
 /// Interval at which the node looks whether a scrub is due.
 const TICK: Duration = Duration::from_secs(10);
 
+/// A scrub has a task of its own, because an operator may start it.
+static PANICS: ChildPanics = ChildPanics::none();
+
 /// The service that scrubs this node's blocks.
 pub(crate) struct Scrubber {
     context: Arc<NodeContext>,
     scrubs: Background<ScrubReply>,
+}
+
+/// Starts the job that schedules scrubs.
+pub(crate) fn start(jobs: &Jobs, scrubber: &Arc<Scrubber>) {
+    let spec = JobSpec::always("scrub");
+    jobs.job(spec).adopt(&PANICS);
+    jobs.supervise_with(spec, scrubber.clone(), Scrubber::schedule);
 }
 
 impl Scrubber {
@@ -67,7 +80,10 @@ impl Scrubber {
         }
         let scrubber = self.clone();
         tokio::spawn(async move {
-            scrubber.run().await;
+            // A scrub that never ends would keep all later ones from beginning.
+            if !PANICS.contain(scrubber.run()).await {
+                scrubber.failed(Panicked.to_string());
+            }
             let done = scrubber.scrubs.end();
             let ScrubReply { blocks_done, bytes_done, damaged, disagreeing, .. } = done;
             info!(blocks = blocks_done, bytes = bytes_done, damaged, disagreeing, "scrubbed");
@@ -79,7 +95,7 @@ impl Scrubber {
     }
 
     /// Scrubs whenever the last one is long enough ago. Ends with the node.
-    pub(crate) async fn schedule(self: Arc<Self>) {
+    async fn schedule(self: Arc<Self>, job: Job) {
         let interval_ms = self.context.config.scrub_interval_ms;
         if interval_ms == 0 {
             return;
@@ -103,6 +119,7 @@ impl Scrubber {
             if unix_ms().abs_diff(last_ms) >= interval_ms && self.context.ready().is_ok() {
                 self.start(true);
             }
+            job.succeed();
         }
     }
 

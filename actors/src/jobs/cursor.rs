@@ -121,7 +121,13 @@ pub(crate) fn start_sweep<T: Progress>(
     used: impl Fn() -> Option<BTreeSet<u64>> + Send + Sync + 'static,
 ) {
     let spec = JobSpec { name, owner: Owner::ShardLeader, level: Level::SECOND, in_restore: InRestore::WaitsForData };
-    let sweep = Sweep { context: context.clone(), kind: T::KIND, used: Arc::new(used), unused: BTreeSet::new() };
+    let sweep = Sweep {
+        context: context.clone(),
+        kind: T::KIND,
+        used: Arc::new(used),
+        unused: BTreeSet::new(),
+        has_waited: false,
+    };
     jobs.each_with(spec, |_| vec![()], move |()| sweep.clone());
 }
 
@@ -132,11 +138,14 @@ struct Sweep {
     used: Arc<dyn Fn() -> Option<BTreeSet<u64>> + Send + Sync>,
     /// Shard, id and version of the registers that the last sweep has found unused.
     unused: BTreeSet<(u32, u64, u64)>,
+    has_waited: bool,
 }
 
 impl Worker for Sweep {
     async fn step(&mut self) -> Result<Next, Failure> {
-        let Some(used) = (self.used)() else {
+        // A node that has just started may not know its configuration yet.
+        let has_waited = std::mem::replace(&mut self.has_waited, true);
+        let Some(used) = (self.used)().filter(|_| has_waited) else {
             self.unused.clear();
             return Ok(Next::After(SWEEP_EVERY));
         };

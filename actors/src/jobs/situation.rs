@@ -3,9 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use trine_protocol::jobs::JobState;
+use trine_protocol::admin::JobState;
 
-use super::{InRestore, JobSpec, Owner};
+use super::{InRestore, Job, JobSpec, Owner};
 use crate::context::NodeContext;
 use crate::meta::MetaState;
 
@@ -75,7 +75,7 @@ impl Situation {
 }
 
 /// Publishes each change of the situation, until the metadata closes.
-pub(super) async fn follow(context: Arc<NodeContext>, sender: watch::Sender<Situation>) {
+pub(super) async fn follow(context: Arc<NodeContext>, sender: watch::Sender<Situation>, job: Job) {
     let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
     loop {
         let now = Situation::read(&context);
@@ -83,6 +83,7 @@ pub(super) async fn follow(context: Arc<NodeContext>, sender: watch::Sender<Situ
         if !is_same {
             sender.send_replace(now);
         }
+        job.succeed();
         if let Ok(Err(_)) = tokio::time::timeout(LOOK_EVERY, metadata.changed()).await {
             return;
         }

@@ -4,7 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use trine_protocol::jobs::{JobState, JobStatus};
+use trine_collect::panics::ChildPanics;
+use trine_protocol::admin::{JobState, JobStatus};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::JobSpec;
@@ -54,6 +55,7 @@ struct Record {
     last_success_unix_ms: Option<u64>,
     failures: u64,
     panics: u64,
+    children: Option<&'static ChildPanics>,
     /// The start and the latest text of each lasting failure, by the id of its backoff.
     problems: BTreeMap<u64, (Instant, String)>,
     last_id: u64,
@@ -82,6 +84,11 @@ impl Job {
     /// Counts a panic that the job has contained.
     pub(crate) fn count_panic(&self) {
         self.record().panics += 1;
+    }
+
+    /// Counts the panics of child tasks that restart by themselves as this job's.
+    pub(crate) fn adopt(&self, children: &'static ChildPanics) {
+        self.record().children = Some(children);
     }
 
     pub(super) async fn woken(&self) {
@@ -141,7 +148,7 @@ impl Job {
             tasks: record.tasks,
             last_success_unix_ms: record.last_success_unix_ms,
             failures: record.failures,
-            panics: record.panics,
+            panics: record.panics + record.children.map_or(0, ChildPanics::count),
             failing_for_s: oldest.map_or(0, |(since, _)| since.elapsed().as_secs()),
             problem: oldest.map(|(_, text)| text.clone()),
         }

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use trine_query::panics;
 
+use super::provoke::{beside_task, provoke_once};
 use super::{Backoff, Job, Next, Situation, Worker};
 
 type Wanted<K> = Box<dyn Fn(&Situation) -> Vec<K> + Send + Sync>;
@@ -28,6 +29,7 @@ pub(super) async fn follow_keys<K, W: Worker>(
     loop {
         let looked = panics::contain(|| {
             let now = situation.borrow_and_update().clone();
+            provoke_once("keys", &job, &now.meta);
             now.admit(job.spec()).map(|term| BTreeSet::from_iter(wanted(&now).into_iter().map(|key| (term, key))))
         });
         let Ok(admitted) = looked else {
@@ -77,7 +79,14 @@ async fn work<K: Clone + Debug, W: Worker>(
     loop {
         let steps = async {
             let _counted = job.count_task();
-            take_steps(worker(key.clone()), &mut situation, &mut backoff).await;
+            let hook = beside_task(&job, situation.clone());
+            // The loops of services are large, and each future around them would copy them on the stack.
+            let steps = Box::pin(take_steps(worker(key.clone()), &mut situation, &mut backoff));
+            tokio::select! {
+                biased;
+                () = steps => {}
+                () = hook => {}
+            }
         };
         if panics::contain_async(steps).await.is_ok() {
             return;

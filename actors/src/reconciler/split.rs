@@ -14,6 +14,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{debug, info};
+use trine_collect::panics::pass_on;
 use trine_store::entry::{SealReason, encode_split};
 use trine_store::shard::child_dir;
 use trine_store::slots::{PastSplit, Share, Split};
@@ -21,6 +22,7 @@ use trine_store::slots::{PastSplit, Share, Split};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::host::level::Level;
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{Command, DoneSplit};
 use crate::reconciler::view_of;
 use crate::shard::{BlockSource, ShardHandle, SubmitError, directory};
@@ -36,14 +38,18 @@ const FOLLOWER_PATIENCE: Duration = Duration::from_secs(1);
 /// Longest time for which the next split waits for the leader of the new shard.
 const LEADER_PATIENCE: Duration = Duration::from_secs(3);
 
+/// Starts the job. It keeps its own loop, because a task holds its turn for a while after its split.
+pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
+    jobs.supervise_with(JobSpec::always("splits"), context.clone(), run);
+}
+
 /// Runs until it is aborted.
-pub(crate) async fn run(context: Arc<NodeContext>) {
+async fn run(context: Arc<NodeContext>, job: Job) {
     let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
     let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::new());
     let turns = Arc::new(Mutex::new(()));
     loop {
         let meta = metadata.borrow_and_update().clone();
-        while tasks.try_join_next().is_some() {}
         running.retain(|_, task: &mut tokio::task::AbortHandle| !task.is_finished());
         for (shard, split) in meta.splits.pending.keys().filter_map(|shard| Some((*shard, meta.pending_split(*shard)?)))
         {
@@ -51,8 +57,11 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
                 .entry((shard, split.child))
                 .or_insert_with(|| tasks.spawn(carry_out(context.clone(), shard, split, turns.clone())));
         }
-        if metadata.changed().await.is_err() {
-            return;
+        job.succeed();
+        tokio::select! {
+            biased;
+            Some(ended) = tasks.join_next() => pass_on(ended).unwrap_or_default(),
+            changed = metadata.changed() => if changed.is_err() { return },
         }
     }
 }

@@ -16,6 +16,7 @@ use super::{LOGQL, PROMQL, Ruler, results};
 use crate::deletion::series::{DeleteError, delete_series};
 use crate::error::{WriteError, chain};
 use crate::host::clock::unix_ms;
+use crate::jobs::Job;
 use crate::meta::{Backfill, Command, OperationState, Work};
 use crate::rpc::proto::BackfillStatus;
 
@@ -167,12 +168,14 @@ impl Ruler {
     }
 
     /// Evaluates backfills while this node leads the metadata. Runs until it is aborted.
-    pub(super) async fn backfills(self: &Arc<Self>) {
+    pub(super) async fn backfills(self: Arc<Self>, job: Job) {
         loop {
             if let Some((id, backfill)) = self.next_backfill() {
                 info!(id, tenant = backfill.tenant, "evaluating recording rules over a past time");
                 let end = trine_query::panics::contain_async(self.backfill(&id, &backfill)).await;
-                let end = end.unwrap_or_else(|panicked| Some((0, vec![panicked.to_string()])));
+                let end = end
+                    .inspect_err(|_| job.count_panic())
+                    .unwrap_or_else(|panicked| Some((0, vec![panicked.to_string()])));
                 self.context.backfill.store(None);
                 if let Some((samples, problems)) = end {
                     info!(id, samples, ?problems, "recording rules are evaluated over a past time");
@@ -182,6 +185,7 @@ impl Ruler {
                     }
                 }
             }
+            job.succeed();
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }

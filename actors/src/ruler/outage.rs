@@ -10,6 +10,7 @@ use trine_query::promql::{self, InstantQuery};
 use trine_query::scatter::Scatter;
 
 use super::Ruler;
+use crate::jobs::Job;
 use crate::meta::ShardRecord;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -61,9 +62,9 @@ impl Default for Cadence {
 
 impl Ruler {
     /// Notes outages until the task is aborted.
-    pub(super) async fn watch_outages(&self) {
+    pub(super) async fn watch_outages(self: Arc<Self>, since_ms: i64, job: Job) {
         let mut last = None;
-        let mut open = Outage { noticed_ms: self.started_ms, is_start: true, end_ms: None };
+        let mut open = Outage { noticed_ms: since_ms, is_start: true, end_ms: None };
         loop {
             self.outage.store(Some(Arc::new(open)));
             while self.lacks_shard().await {
@@ -77,12 +78,12 @@ impl Ruler {
                 last = Some(Arc::new(Outage { end_ms: Some(end_ms), ..open }));
             }
             self.outage.store(last.clone());
-            open = Outage { noticed_ms: self.next_outage().await, is_start: false, end_ms: None };
+            open = Outage { noticed_ms: self.next_outage(&job).await, is_start: false, end_ms: None };
         }
     }
 
     /// Waits until a shard lacks its majority, or until this process has been paused. Returns the Unix ms of the last look before.
-    async fn next_outage(&self) -> i64 {
+    async fn next_outage(&self, job: &Job) -> i64 {
         loop {
             let looked = Instant::now();
             tokio::time::sleep(LOOK_EVERY).await;
@@ -95,6 +96,7 @@ impl Ruler {
             };
             let meta = self.context.meta();
             let is_whole = meta.nodes.keys().all(|node| is_live(*node)) || meta.shards.values().all(has_majority);
+            job.succeed();
             if gap_ms > self.hole_ms() || !is_whole {
                 return self.clock().now_ms() - gap_ms;
             }

@@ -1,9 +1,10 @@
-//! Runs the reconciler and the background tasks of a member until the node stops.
+//! Runs the reconciler and the jobs of a member until the node stops.
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tracing::error;
+use trine_query::panics;
 use trine_raft::NodeId;
 use trine_store::shard::ShardConfig;
 
@@ -11,10 +12,13 @@ use crate::cluster::services::Services;
 use crate::cluster::{first_voters, leave, scale_in, snapshots, upgrade, watches};
 use crate::context::{NodeContext, NodeLog};
 use crate::host::device::WalDevice;
+use crate::ingest::{limits, spread};
+use crate::integrity::scrub;
+use crate::jobs::{JobSpec, Jobs};
 use crate::placement::planner::near_sources;
-use crate::reconciler::Reconciler;
+use crate::reconciler::{Reconciler, end_process, split};
 use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
-use crate::{balancer, deletion, retention, settings};
+use crate::{backup_jobs, balancer, deletion, retention, ruler, scraper, settings, tier};
 
 /// Replicas must not keep the context alive, because it holds their handles.
 fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
@@ -88,55 +92,38 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         healing: context.healing.clone(),
         disk: context.disk.clone(),
     };
-    let tasks = [
-        tokio::spawn(watches::watch_node(context.clone(), log.clone(), log_pressure)),
-        tokio::spawn(watches::watch_membership(context.clone())),
-        tokio::spawn(watches::purge_metadata_log(context.clone())),
-        tokio::spawn(watches::keep_spare_export(context.clone())),
-        tokio::spawn(leave::lead_nothing_when_asked(context.clone())),
-        tokio::spawn(leave::return_permits(context.clone())),
-        tokio::spawn(scale_in::watch(context.clone())),
-        tokio::spawn(first_voters::open_when_there(context.clone())),
-        tokio::spawn(watches::measure_disk(context.clone())),
-        tokio::spawn(balancer::run(context.clone())),
-        tokio::spawn(crate::backup_jobs::run(context.clone())),
-        tokio::spawn(crate::reconciler::split::run(context.clone())),
-        tokio::spawn(services.archiver.clone().run()),
-        tokio::spawn(services.tier.clone().run()),
-        tokio::spawn(snapshots::expire(context.clone())),
-        tokio::spawn(deletion::wiper::run(context.clone(), log.clone())),
-        tokio::spawn(services.clone().generate()),
-        tokio::spawn(services.copier.clone().run(services.expiry.clone())),
-        tokio::spawn(services.forwarder.clone().run()),
-        tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),
-    ];
-    let scrubbing = tokio::spawn(services.scrubber.clone().schedule());
-    let deletions = futures::future::join(
-        deletion::series::finish(context.clone()),
-        deletion::line_deletes::finish(context.clone()),
-    );
-    let deleting = tokio::spawn(async move { deletions.await.0 });
-    let making_room =
-        tokio::spawn(retention::keep(context.clone(), services.room.clone(), services.size_limits.clone()));
-    let keeping_settings = tokio::spawn(settings::keep(context.clone(), services.expiry.clone()));
-    let ruling = tokio::spawn(services.ruler.clone().run());
-    let limiting = tokio::spawn(services.limits.clone().run());
-    let upgrading = tokio::spawn(upgrade::finalize_in_time(context.clone()));
-    let spreading = {
-        let services = services.clone();
-        tokio::spawn(async move { services.spreader.run().await })
-    };
+    let jobs = Jobs::new(&context, services.jobs.clone());
+    watches::start(&jobs, &context, &log, log_pressure);
+    start_jobs(&jobs, &context, &services, &log);
     let reconciler =
         Reconciler::new(context.clone(), services.reconciler.clone(), log, replica_context, services.salvage.clone());
-    reconciler.run(context.stopping.subscribe()).await;
-    tasks.iter().for_each(tokio::task::JoinHandle::abort);
-    scrubbing.abort();
-    deleting.abort();
-    spreading.abort();
-    making_room.abort();
-    keeping_settings.abort();
-    upgrading.abort();
-    ruling.abort();
-    limiting.abort();
+    // The reconciler owns the open replicas, so a new one could not take them over.
+    if let Err(panicked) = panics::contain_async(Box::pin(reconciler.run(context.stopping.subscribe()))).await {
+        end_process(&context, "the reconciler", &panicked.to_string());
+    }
+    drop(jobs);
     arbiters.stop();
+}
+
+fn start_jobs(jobs: &Jobs, context: &Arc<NodeContext>, services: &Arc<Services>, log: &Arc<NodeLog>) {
+    first_voters::start(jobs, context);
+    leave::start(jobs, context);
+    scale_in::start(jobs, context);
+    upgrade::start(jobs, context);
+    balancer::start(jobs, context);
+    split::start(jobs, context);
+    settings::start(jobs, context, services.expiry.clone());
+    retention::start(jobs, context, services.room.clone(), services.size_limits.clone());
+    snapshots::start(jobs, context);
+    scrub::start(jobs, &services.scrubber);
+    limits::start(jobs, &services.limits);
+    spread::start(jobs, &services.spreader);
+    jobs.supervise_with(JobSpec::always("span_metrics"), services.clone(), Services::generate);
+    ruler::start(jobs, &services.ruler);
+    scraper::start(jobs, services.scraper.clone(), &services.ruler.configuration);
+    jobs.supervise_with(JobSpec::always("forward"), services.forwarder.clone(), |forwarder, _| forwarder.run());
+    jobs.supervise_with(JobSpec::always("keep"), services.clone(), |all, _| all.copier.clone().run(all.expiry.clone()));
+    deletion::start(jobs, context, log);
+    backup_jobs::start(jobs, context, &services.archiver);
+    tier::start(jobs, &services.tier);
 }

@@ -19,6 +19,7 @@ use super::delivery::Ticket;
 use super::message::{Message, Notification};
 use super::queue::{QueueLimits, Waiting};
 use super::sender::Sender;
+use crate::ruler::PANICS;
 
 /// Labels by which relabelling changes the URL of an Alertmanager.
 const SCHEME: &str = "__scheme__";
@@ -60,7 +61,8 @@ impl Group {
             let _discoverer = discoverer;
             while found.changed().await.is_ok() {
                 let found = found.borrow_and_update().clone();
-                update.run(&found);
+                // After a panic, the members stay until the next change.
+                PANICS.contain(async { update.run(&found) }).await;
             }
         });
         Ok(Self {

@@ -14,6 +14,7 @@ use trine_collect::http::{HttpClient, HttpError, HttpLimits};
 
 use super::queue::{Queue, QueueLimits, Waiting};
 use crate::error::chain;
+use crate::ruler::PANICS;
 
 /// Alerts of one request, as in Prometheus.
 pub(super) const BATCH_ALERTS_MAX: usize = 256;
@@ -103,7 +104,11 @@ impl Sender {
         });
         let mut task = JoinSet::new();
         let post = Post { url, client, timeout, mailbox: mailbox.clone() };
-        task.spawn(async move { post.run().await });
+        task.spawn(async move {
+            while !PANICS.contain(post.run()).await {
+                tokio::time::sleep(PAUSE_MAX).await;
+            }
+        });
         Self { mailbox, _task: task }
     }
 }
