@@ -16,34 +16,39 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
-use tokio::task::JoinHandle;
-use tracing::{debug, info};
+use tracing::info;
 use trine_collect::config::RemoteWrites;
 use trine_collect::scrape::{ScrapeEnv, Scraper};
 use trine_store::model::signal::key_hash;
 
-use self::drive::Drive;
+use self::drive::{Drive, Route};
 use self::horizon::Horizon;
+use self::position::Position;
 use self::receiver::Receiver;
 use crate::context::NodeContext;
-use crate::context::registers::{ClusterRegisters, RegisterChange};
 use crate::error::chain;
+use crate::host::level::Level;
+use crate::jobs::{InRestore, Job, JobSpec, Jobs, Next, Owner, Situation, cursor};
 use crate::meta::Setting;
 use crate::ruler::Ruler;
 use crate::scraper::ClusterEnv;
 
-/// Interval at which a node looks which shards it leads.
+/// Interval at which a node looks for a changed configuration.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The position of a receiver is deleted when two sweeps in a row find it unused.
-const SWEEP_EVERY: Duration = Duration::from_secs(3600);
+
+/// The cluster that a backup is from may still send, so a restored one waits for its confirmation.
+const SEND: JobSpec = JobSpec {
+    name: "forward",
+    owner: Owner::ShardLeader,
+    level: Level::SECOND,
+    in_restore: InRestore::WaitsForConfirmation,
+};
 
 /// Forwards the shards that this node leads.
 pub(crate) struct Forwarder {
     context: Arc<NodeContext>,
     scraper: Arc<Scraper<ClusterEnv>>,
     ruler: Arc<Ruler>,
-    registers: ClusterRegisters,
     configured: ArcSwap<Configured>,
     /// The last answers of all nodes. The shards share them.
     horizon: tokio::sync::Mutex<Option<Horizon>>,
@@ -58,48 +63,28 @@ struct Configured {
     problems: Vec<String>,
 }
 
-/// A shard that is being forwarded to a receiver. Dropping it ends that.
-struct Running {
-    receiver: Arc<Receiver>,
-    term: u64,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+/// Starts the jobs that follow the configuration, send samples, and forget removed receivers.
+pub(crate) fn start(jobs: &Jobs, forwarder: &Arc<Forwarder>) {
+    let (own, sending) = (forwarder.clone(), jobs.job(SEND));
+    jobs.repeat(JobSpec::always("forward_receivers"), move || {
+        own.configure(&sending);
+        own.forget_lost_shards();
+        std::future::ready(Ok(Next::After(LOOK_EVERY)))
+    });
+    let (own, driven) = (forwarder.clone(), forwarder.clone());
+    jobs.each_with(SEND, move |now| own.routes(now), move |route| Drive::new(driven.clone(), route));
+    let own = forwarder.clone();
+    cursor::start_sweep::<Position>(jobs, "forward_sweep", &forwarder.context, move || own.receiver_ids());
 }
 
 impl Forwarder {
     pub(crate) fn new(scraper: Arc<Scraper<ClusterEnv>>, ruler: Arc<Ruler>) -> Self {
         let context = scraper.env().context.clone();
-        let registers = ClusterRegisters::new(context.clone());
-        Self { context, scraper, ruler, registers, configured: ArcSwap::default(), horizon: Default::default() }
-    }
-
-    /// Forwards until the task is aborted.
-    pub(crate) async fn run(self: Arc<Self>) {
-        let follow = async {
-            let mut running = BTreeMap::new();
-            loop {
-                tokio::time::sleep(LOOK_EVERY).await;
-                self.configure();
-                self.settle(&mut running);
-            }
-        };
-        let sweep = async {
-            let mut unused = BTreeSet::new();
-            loop {
-                tokio::time::sleep(SWEEP_EVERY).await;
-                unused = self.sweep(&unused).await;
-            }
-        };
-        tokio::join!(follow, sweep);
+        Self { context, scraper, ruler, configured: ArcSwap::default(), horizon: Default::default() }
     }
 
     /// Makes the receivers those of the configuration. Entries that have not changed go on.
-    fn configure(&self) {
+    fn configure(&self, sending: &Job) {
         let (section, external_labels) = self.ruler.remote_write();
         let meta = self.context.meta();
         let is_enabled = meta.setting(Setting::RemoteWriteEnabled) == 1;
@@ -134,60 +119,33 @@ impl Forwarder {
             self.scraper.env().router.late.forget();
         }
         self.configured.store(Arc::new(after));
+        sending.wake();
     }
 
-    /// Starts and ends tasks, so that there is one for each receiver and each shard that this node leads.
-    fn settle(self: &Arc<Self>, running: &mut BTreeMap<(u64, u32), Running>) {
-        let mut before = std::mem::take(running);
+    /// One route for each receiver and each shard that this node leads.
+    fn routes(&self, now: &Situation) -> Vec<Route> {
+        let mut routes = Vec::new();
         for receiver in &self.configured.load().receivers {
-            let mut terms = self.scraper.env().led();
-            // The cluster that the backup is from may still send.
-            if self.context.meta().is_unconfirmed() {
-                terms.clear();
-            }
-            receiver.state().sent_ms.retain(|shard, _| terms.contains_key(shard));
-            for (shard, term) in terms {
-                let goes_on = |known: &Running| {
-                    known.term == term && Arc::ptr_eq(&known.receiver, receiver) && !known.task.is_finished()
-                };
-                let start = || {
-                    let task = tokio::spawn(Drive { forwarder: self.clone(), receiver: receiver.clone(), shard }.run());
-                    Running { receiver: receiver.clone(), term, task }
-                };
-                let key = (receiver.id, shard);
-                running.insert(key, before.remove(&key).filter(goes_on).unwrap_or_else(start));
-            }
+            routes.extend(now.led.iter().map(|led| Route { receiver: receiver.clone(), led: *led }));
+        }
+        routes
+    }
+
+    /// The last position of a shard that this node no longer sends would hold all other shards back.
+    fn forget_lost_shards(&self) {
+        for receiver in &self.configured.load().receivers {
+            let (terms, is_unconfirmed) = (self.scraper.env().led(), self.context.meta().is_unconfirmed());
+            receiver.state().sent_ms.retain(|shard, _| terms.contains_key(shard) && !is_unconfirmed);
         }
     }
 
-    /// Deletes the positions that were unused at the last sweep, too. Returns shard and version of all unused ones.
-    async fn sweep(&self, before: &BTreeSet<(u32, u64)>) -> BTreeSet<(u32, u64)> {
+    /// Returns `None` while an entry may be missing by mistake, because it must find its position again.
+    fn receiver_ids(&self) -> Option<BTreeSet<u64>> {
         let configured = self.configured.load_full();
-        let mut unused = BTreeSet::new();
-        // An entry that is missing by mistake must find its position again.
-        if !configured.problems.is_empty()
-            || self.ruler.configuration.is_missing()
-            || !self.ruler.other_files().is_empty()
-        {
-            return unused;
-        }
-        for (shard, handle) in self.context.handles().iter().filter(|(_, handle)| handle.group.is_leader()) {
-            for register in handle.registers(Bytes::from_static(&position::PREFIX)).await.unwrap_or_default() {
-                if configured.receivers.iter().any(|receiver| position::key(receiver.id) == register.key) {
-                    continue;
-                }
-                unused.insert((*shard, register.version));
-                if before.contains(&(*shard, register.version)) {
-                    let slot = position::slot(&handle.view());
-                    let change =
-                        RegisterChange { key: register.key, slot, replaces: register.version, value: Bytes::new() };
-                    if let Err(error) = self.registers.write(*shard, change).await {
-                        debug!(shard, %error, "the position of a removed receiver stays until the next sweep");
-                    }
-                }
-            }
-        }
-        unused
+        let is_complete = configured.problems.is_empty()
+            && !self.ruler.configuration.is_missing()
+            && self.ruler.other_files().is_empty();
+        is_complete.then(|| configured.receivers.iter().map(|receiver| receiver.id).collect())
     }
 
     fn tenant(&self) -> &str {

@@ -6,10 +6,9 @@
 //! ```
 use bytes::Bytes;
 use trine_store::codec::{Error, Reader};
-use trine_store::registers::PROGRESS_TAG;
-use trine_store::shard::ShardView;
 
-pub(super) const PREFIX: [u8; 2] = [PROGRESS_TAG, 1];
+use crate::jobs::cursor::Progress;
+
 const VERSION: u8 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,13 +29,17 @@ impl Position {
     pub(super) fn is_open(self) -> bool {
         self.open_ms > self.sent_ms
     }
+}
 
-    pub(super) fn encode(self) -> Bytes {
+impl Progress for Position {
+    const KIND: u8 = 1;
+
+    fn to_register(self) -> Bytes {
         let numbers = [self.sent_ms as u64, self.open_ms as u64, self.samples_max].map(u64::to_le_bytes);
         [&[VERSION], numbers.as_flattened()].concat().into()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Error> {
+    fn from_register(bytes: &[u8]) -> Result<Self, Error> {
         let mut reader = Reader::new(bytes);
         let what = "position of remote_write";
         match reader.u8(what)? {
@@ -48,13 +51,4 @@ impl Position {
             version => Err(Error::Unknown { what, value: version.into(), at: 0 }),
         }
     }
-}
-
-pub(super) fn key(receiver: u64) -> Bytes {
-    [PREFIX.as_slice(), &receiver.to_le_bytes()].concat().into()
-}
-
-/// A slot that the shard keeps through all its splits. A change of a register must name one.
-pub(super) fn slot(view: &ShardView) -> u16 {
-    view.share().map_or(0, |share| share.slots().first)
 }

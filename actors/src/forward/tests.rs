@@ -9,9 +9,10 @@ use trine_test_kit::Mock;
 use trine_test_kit::mock::reply;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::position::{self, Position};
+use super::position::Position;
 use super::receiver::Receiver;
 use super::requests::{Amount, Encoded, EncodedSeries};
+use crate::jobs::cursor::{self, Progress};
 
 const STRETCH: Position = Position { sent_ms: 1, open_ms: 2, samples_max: 100 };
 
@@ -122,17 +123,17 @@ async fn samples_beyond_the_age_limit_are_counted_and_not_sent() {
 
 #[test]
 fn a_position_keeps_its_bytes() {
-    assert_eq!(position::key(7)[..], [0x80, 1, 7, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(cursor::key(Position::KIND, 7)[..], [0x80, 1, 7, 0, 0, 0, 0, 0, 0, 0]);
     let bytes = [1, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 100, 0, 0, 0, 0, 0, 0, 0];
-    assert_eq!((&STRETCH.encode()[..], Position::decode(&bytes).unwrap()), (&bytes[..], STRETCH));
+    assert_eq!((&STRETCH.to_register()[..], Position::from_register(&bytes).unwrap()), (&bytes[..], STRETCH));
 }
 
 proptest! {
     #[test]
     fn any_bytes_are_a_position_or_an_error(version in 0..3u8, rest in prop::collection::vec(any::<u8>(), 0..40)) {
         let bytes = [&[version], &rest[..]].concat();
-        match Position::decode(&bytes) {
-            Ok(position) => prop_assert!(bytes.starts_with(&position.encode())),
+        match Position::from_register(&bytes) {
+            Ok(position) => prop_assert!(bytes.starts_with(&position.to_register())),
             Err(_) => prop_assert!(version != 1 || rest.len() < 24),
         }
     }

@@ -18,7 +18,7 @@ use crate::jobs::{JobSpec, Jobs};
 use crate::placement::planner::near_sources;
 use crate::reconciler::{Reconciler, end_process, split};
 use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
-use crate::{backup_jobs, balancer, deletion, retention, ruler, scraper, settings, tier};
+use crate::{backup_jobs, balancer, deletion, forward, retention, ruler, scraper, settings, tier};
 
 /// Replicas must not keep the context alive, because it holds their handles.
 fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
@@ -121,7 +121,7 @@ fn start_jobs(jobs: &Jobs, context: &Arc<NodeContext>, services: &Arc<Services>,
     jobs.supervise_with(JobSpec::always("span_metrics"), services.clone(), Services::generate);
     ruler::start(jobs, &services.ruler);
     scraper::start(jobs, services.scraper.clone(), &services.ruler.configuration);
-    jobs.supervise_with(JobSpec::always("forward"), services.forwarder.clone(), |forwarder, _| forwarder.run());
+    forward::start(jobs, &services.forwarder);
     jobs.supervise_with(JobSpec::always("keep"), services.clone(), |all, _| all.copier.clone().run(all.expiry.clone()));
     deletion::start(jobs, context, log);
     backup_jobs::start(jobs, context, &services.archiver);
