@@ -10,28 +10,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::Semaphore;
-use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep};
-use tracing::debug;
+use tokio::time::Instant;
 use trine_query::savings::KeepRule;
 
 use self::drive::{Drive, Trouble};
+use self::position::Position;
 use self::survey::Report;
 use crate::context::NodeContext;
+use crate::host::level::Level;
 use crate::ingest::router::Router;
 use crate::integrity::ledger::NodeLedger;
+use crate::jobs::{InRestore, JobSpec, Jobs, Owner, Situation, cursor};
 use crate::meta::MetaState;
 use crate::scatter::ClusterScatter;
 use crate::shard::{Expiry, ShardHandle};
 
 /// Interval at which a node looks for work.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The position of a rule is deleted when two sweeps in a row find no such rule.
-const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 /// Max windows that a node copies at a time.
 const TURNS_MAX: usize = 2;
+
+/// A position must not pass traces that a restore has yet to bring.
+const COPY: JobSpec =
+    JobSpec { name: "keep", owner: Owner::ShardLeader, level: Level::THIRD, in_restore: InRestore::WaitsForData };
 
 /// The id of a rule, and a shard.
 type Place = (u64, u32);
@@ -67,6 +69,17 @@ fn rule_ids(meta: &MetaState) -> BTreeSet<u64> {
     rules_of(meta).into_iter().map(|(_, rule)| rule.id).collect()
 }
 
+/// Starts the jobs that copy, that tell `expiry` the progress, and that forget removed rules.
+pub(crate) fn start(jobs: &Jobs, copier: &Arc<Copier>, expiry: Arc<Expiry>) {
+    let (own, driven, job) = (copier.clone(), copier.clone(), jobs.job(COPY));
+    jobs.each_with(COPY, move |now| own.tenants(now), move |tenant| Drive::new(driven.clone(), tenant, job.clone()));
+    jobs.supervise_with(JobSpec::always("keep_progress"), copier.clone(), move |copier: Arc<Copier>, job| {
+        copier.watch(expiry.clone(), job)
+    });
+    let context = copier.context.clone();
+    cursor::start_sweep::<Position>(jobs, "keep_sweep", &copier.context, move || Some(rule_ids(&context.meta())));
+}
+
 impl Copier {
     pub(crate) fn new(
         context: Arc<NodeContext>,
@@ -78,51 +91,13 @@ impl Copier {
         Self { context, router, ledger, scatter, turns, state: Mutex::default() }
     }
 
-    /// Works until the task is aborted.
-    pub(crate) async fn run(self: Arc<Self>, expiry: Arc<Expiry>) {
-        tokio::join!(self.follow_tenants(), self.watch(&expiry), self.sweep());
-    }
-
-    /// Keeps one task for each tenant with rules. A task ends by itself after the last rule.
-    async fn follow_tenants(self: &Arc<Self>) {
+    /// The tenants with rules. Each has one task for all shards, so that these share a search.
+    fn tenants(&self, now: &Situation) -> Vec<Arc<str>> {
         if self.context.config.ruler.no_rules {
-            return;
+            return Vec::new();
         }
-        let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, AbortHandle>::new());
-        loop {
-            sleep(LOOK_EVERY).await;
-            while tasks.try_join_next().is_some() {}
-            running.retain(|_, task| !task.is_finished());
-            for (tenant, _) in rules_of(&self.context.meta()) {
-                if !running.contains_key(tenant) {
-                    let drive = Drive { copier: self.clone(), tenant: tenant.into() };
-                    running.insert(tenant.to_owned(), tasks.spawn(drive.run()));
-                }
-            }
-        }
-    }
-
-    /// Deletes the positions of removed rules.
-    async fn sweep(&self) {
-        let mut unused = BTreeSet::new();
-        loop {
-            sleep(SWEEP_EVERY).await;
-            let (before, rules) = (std::mem::take(&mut unused), rule_ids(&self.context.meta()));
-            for handle in self.led() {
-                for (rule, saved) in position::read(&handle).await.unwrap_or_default() {
-                    if rules.contains(&rule) {
-                        continue;
-                    }
-                    unused.insert(rule);
-                    if before.contains(&rule)
-                        && let Err(error) =
-                            position::write(&self.context, (rule, handle.shard), saved, Bytes::new()).await
-                    {
-                        debug!(shard = handle.shard, %error, "the position of a removed keep rule stays until the next sweep");
-                    }
-                }
-            }
-        }
+        let keeping = now.meta.savings.iter().filter(|(_, own)| !own.keep.is_empty());
+        keeping.map(|(tenant, _)| Arc::from(tenant.as_str())).collect()
     }
 
     /// Windows in which a rule has left data out since the process started.

@@ -4,28 +4,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{Instant, sleep};
-use tracing::{error, warn};
+use tokio::time::Instant;
+use tracing::error;
 use trine_query::savings::KeepRule;
-use trine_query::{Error, Result, panics};
+use trine_query::{Error, panics};
 
 use super::copy::{Leniency, is_too_large, passing};
-use super::position::{self, Saved};
+use super::position::Position;
 use super::window::{self, WINDOW_MS};
 use super::{Copier, LOOK_EVERY, Place, pass};
+use crate::jobs::cursor::{Cursor, ReadError};
+use crate::jobs::{Backoff, Failure, Job, Next, Worker};
 use crate::meta::{MetaState, OperationState};
 
 /// Chunks of a shard in one window, unless five minutes have more.
 const CHUNKS_MAX: usize = 64;
-/// Time for which failures that may pass are retried in silence. It covers an election.
-const QUIET_FOR: Duration = Duration::from_secs(15);
+/// A failing search is expensive, so its pauses grow further than those of other jobs.
 const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
 /// Time for which a rule waits for damaged blocks to heal. It then goes on without them.
 const HEALING_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The failures of a rule in a shard since its last complete window.
 pub(super) struct Trouble {
-    since: Instant,
+    backoff: Backoff,
     retry_at: Instant,
     /// Whether even a short step was too large. No wait mends that.
     is_too_large: bool,
@@ -54,51 +55,61 @@ enum Manner {
     },
 }
 
-type Positions = BTreeMap<Place, Saved>;
+/// The end of a window, and the words for data that it lacks.
+type Outcome = Result<(i64, Option<String>), Error>;
+type Positions = BTreeMap<Place, Cursor<Position>>;
 
 pub(super) struct Drive {
-    pub(super) copier: Arc<Copier>,
-    pub(super) tenant: Arc<str>,
+    copier: Arc<Copier>,
+    tenant: Arc<str>,
+    job: Job,
+    /// The version of the rules, the horizon and the led shards with which nothing was due. It spares the reads.
+    idle_at: Option<(u64, i64, Vec<u32>)>,
+}
+
+impl Worker for Drive {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let meta = self.copier.context.meta();
+        // A restore brings the rules before the traces, and the frame ends this task only a moment later.
+        let Some(own) = meta.savings.of(&self.tenant).filter(|_| meta.open_restore().is_none()) else {
+            return Ok(Next::OnChange);
+        };
+        let horizon_ms = self.copier.now_ms().map_or(0, window::horizon_ms);
+        let led: Vec<u32> = self.copier.led().iter().map(|handle| handle.shard).collect();
+        let now = Some((own.version, horizon_ms, led));
+        if now != self.idle_at {
+            let mut positions = self.positions(&own.keep).await?;
+            positions.retain(|_, cursor| cursor.position.until_ms < horizon_ms);
+            self.idle_at = now.filter(|_| positions.is_empty());
+            if self.turn(&meta, &own.keep, &positions, horizon_ms).await {
+                return Ok(Next::Now);
+            }
+        }
+        Ok(Next::After(LOOK_EVERY))
+    }
 }
 
 impl Drive {
-    /// Runs while the tenant has rules.
-    pub(super) async fn run(self) {
-        let mut idle_at = None;
-        loop {
-            let meta = self.copier.context.meta();
-            let Some(own) = meta.savings.of(&self.tenant).filter(|own| !own.keep.is_empty()) else { return };
-            let horizon_ms =
-                self.copier.now_ms().filter(|_| meta.open_restore().is_none()).map_or(0, window::horizon_ms);
-            let led: Vec<u32> = self.copier.led().iter().map(|handle| handle.shard).collect();
-            let situation = Some((own.version, horizon_ms, led));
-            if situation != idle_at
-                && let Some(mut positions) = self.positions(&own.keep).await
-            {
-                positions.retain(|_, saved| saved.position.until_ms < horizon_ms);
-                idle_at = situation.filter(|_| positions.is_empty());
-                if self.turn(&meta, &own.keep, &positions, horizon_ms).await {
-                    continue;
-                }
-            }
-            sleep(LOOK_EVERY).await;
-        }
+    pub(super) fn new(copier: Arc<Copier>, tenant: Arc<str>, job: Job) -> Self {
+        Self { copier, tenant, job, idle_at: None }
     }
 
-    async fn positions(&self, rules: &[KeepRule]) -> Option<Positions> {
+    /// An outdated position only repeats work, so no majority confirms these reads.
+    async fn positions(&self, rules: &[KeepRule]) -> Result<Positions, ReadError> {
         let mut positions = Positions::new();
         for handle in self.copier.led() {
-            let saved = position::read(&handle).await?;
+            let saved = Cursor::<Position>::read_local(&handle).await?;
             for rule in rules {
-                let mut saved = saved.get(&rule.id).copied().unwrap_or_default();
-                if self.copier.is_future(saved.position.until_ms) {
+                let first = Cursor::new(handle.shard, rule.id, Position::default());
+                let mut cursor = saved.get(&rule.id).copied().unwrap_or(first);
+                if self.copier.is_future(cursor.position.until_ms) {
                     // The time of the jump is unknown, so the rule passes over all traces again.
-                    saved.position = Default::default();
+                    cursor.position = Position::default();
                 }
-                positions.insert((rule.id, handle.shard), saved);
+                positions.insert((rule.id, handle.shard), cursor);
             }
         }
-        Some(positions)
+        Ok(positions)
     }
 
     /// Takes one step for each position that is due. Returns whether there was any.
@@ -107,7 +118,8 @@ impl Drive {
         for (step, rules) in &steps {
             let _turn = self.copier.turns.acquire().await;
             let outcome = panics::contain_async(self.copy(step, rules, horizon_ms)).await;
-            let outcome = outcome.unwrap_or_else(|panicked| Err(panicked.into()));
+            let outcome =
+                outcome.inspect_err(|_| self.job.count_panic()).unwrap_or_else(|panicked| Err(panicked.into()));
             let mut saves = Vec::new();
             for rule in rules {
                 for shard in &step.shards {
@@ -131,9 +143,9 @@ impl Drive {
                     (Some(OperationState::Paused), _) => continue,
                     (_, Some(trouble)) if Instant::now() < trouble.retry_at => continue,
                     (Some(OperationState::Cancelled), _) => Manner::Skip { until_ms },
-                    (_, Some(Trouble { since, is_too_large: size, problem: Some(_), .. })) => Manner::Alone {
+                    (_, Some(Trouble { backoff, is_too_large: size, problem: Some(_), .. })) => Manner::Alone {
                         place: *place,
-                        leniency: Leniency { size: *size, damage: since.elapsed() >= HEALING_TIMEOUT },
+                        leniency: Leniency { size: *size, damage: backoff.lasted() >= HEALING_TIMEOUT },
                     },
                     _ => Manner::Together,
                 };
@@ -146,8 +158,7 @@ impl Drive {
         steps
     }
 
-    /// Returns the end of the window, and the words for data that it lacks.
-    async fn copy(&self, step: &Step, rules: &[KeepRule], horizon_ms: i64) -> Result<(i64, Option<String>)> {
+    async fn copy(&self, step: &Step, rules: &[KeepRule], horizon_ms: i64) -> Outcome {
         let (chunks_max, leniency) = match step.manner {
             Manner::Together => (CHUNKS_MAX, Leniency::default()),
             Manner::Alone { leniency, .. } => (0, leniency),
@@ -165,7 +176,7 @@ impl Drive {
         Ok((range.1, self.copier.copy_window(&self.tenant, (rules, &step.shards), range, leniency).await?))
     }
 
-    async fn record(&self, rule: &KeepRule, shard: u32, saved: Saved, outcome: &Result<(i64, Option<String>)>) {
+    async fn record(&self, rule: &KeepRule, shard: u32, mut cursor: Cursor<Position>, outcome: &Outcome) {
         let (until_ms, left_out) = match outcome {
             Ok(copied) => copied,
             Err(error) => return self.fail(rule, shard, error),
@@ -176,8 +187,9 @@ impl Drive {
             state.gaps_count += 1;
             state.gaps.insert(rule.id, (Instant::now(), format!("some data was not kept: {reason}")));
         }
-        let value = saved.position.moved_to(*until_ms).encode();
-        match (position::write(&self.copier.context, (rule.id, shard), saved, value).await, left_out) {
+        debug_assert!(*until_ms >= cursor.position.until_ms, "a window never ends before its start");
+        let position = cursor.position.moved_to(*until_ms);
+        match (cursor.save(&self.copier.context, position).await, left_out) {
             (Err(error), _) => self.fail(rule, shard, &passing(error)),
             // The next window may need the same leniency.
             (Ok(()), Some(_)) => {}
@@ -187,17 +199,16 @@ impl Drive {
 
     fn fail(&self, rule: &KeepRule, shard: u32, error: &Error) {
         let (now, mut state) = (Instant::now(), self.copier.state());
-        let trouble = state.troubles.entry((rule.id, shard)).or_insert(Trouble {
-            since: now,
+        let trouble = state.troubles.entry((rule.id, shard)).or_insert_with(|| Trouble {
+            backoff: self.job.backoff(format!("rule {:?} of tenant {:?} in shard {shard}", rule.name, self.tenant)),
             retry_at: now,
             is_too_large: false,
             problem: None,
         });
         trouble.is_too_large |= trouble.problem.is_some() && is_too_large(error);
-        let lasted = now - trouble.since;
-        trouble.retry_at = now + (lasted / 4).clamp(LOOK_EVERY / 2, PAUSE_MAX);
-        if (lasted >= QUIET_FOR || !error.is_passing()) && trouble.problem.replace(error.to_string()).is_none() {
-            warn!(tenant = &*self.tenant, rule = rule.name, shard, %error, "a keep rule cannot copy its traces, retrying");
-        }
+        let pause_min = (trouble.backoff.lasted() / 4).clamp(LOOK_EVERY / 2, PAUSE_MAX);
+        let failure = Failure::new(error.to_string()).retry_after(pause_min);
+        trouble.retry_at = now + trouble.backoff.fail(if error.is_passing() { failure } else { failure.lasting() });
+        trouble.problem = trouble.backoff.is_lasting().then(|| error.to_string());
     }
 }

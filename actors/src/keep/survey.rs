@@ -12,11 +12,13 @@ use tonic::Status;
 use trine_query::keep::Progress;
 use trine_query::savings::KeepRule;
 
-use super::position::{self, Position};
+use super::position::Position;
 use super::window::horizon_ms;
 use super::{Copier, LOOK_EVERY, Place, pass, rule_ids, rules_of};
 use crate::context::ask::Question;
 use crate::host::clock::unix_ms;
+use crate::jobs::Job;
+use crate::jobs::cursor::Cursor;
 use crate::meta::{MetaState, OperationState, decode, encode};
 use crate::rpc::{Call, proto};
 use crate::shard::Expiry;
@@ -54,7 +56,7 @@ impl Question for Positions {
 
 impl Copier {
     /// Tells `expiry` how far each rule has come.
-    pub(super) async fn watch(&self, expiry: &Expiry) {
+    pub(super) async fn watch(self: Arc<Self>, expiry: Arc<Expiry>, job: Job) {
         let mut due = Instant::now();
         loop {
             sleep(LOOK_EVERY).await;
@@ -66,6 +68,7 @@ impl Copier {
             }
             expiry.copied_ms.store(Arc::new(self.slowest()));
             self.steer_passes().await;
+            job.succeed();
         }
     }
 
@@ -91,7 +94,7 @@ impl Copier {
         let rules = rule_ids(&self.context.meta());
         let (mut reports, mut named) = (Vec::<(Place, Report)>::new(), BTreeSet::new());
         for handle in self.led() {
-            let saved = position::read(&handle).await.unwrap_or_default();
+            let saved = Cursor::<Position>::read_local(&handle).await.unwrap_or_default();
             let state = self.state();
             for rule in &rules {
                 let place = (*rule, handle.shard);
@@ -99,8 +102,10 @@ impl Copier {
                 let problem = problem.or(state.gaps.get(rule).map(|(_, text)| text));
                 let problem =
                     problem.filter(|_| named.insert(*rule)).map(|text| text.chars().take(PROBLEM_CHARS_MAX).collect());
-                reports
-                    .push((place, Report { position: saved.get(rule).copied().unwrap_or_default().position, problem }));
+                reports.push((
+                    place,
+                    Report { position: saved.get(rule).map(|cursor| cursor.position).unwrap_or_default(), problem },
+                ));
             }
         }
         encode(&reports).into()

@@ -18,7 +18,7 @@ use crate::jobs::{JobSpec, Jobs};
 use crate::placement::planner::near_sources;
 use crate::reconciler::{Reconciler, end_process, split};
 use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
-use crate::{backup_jobs, balancer, deletion, forward, retention, ruler, scraper, settings, tier};
+use crate::{backup_jobs, balancer, deletion, forward, keep, retention, ruler, scraper, settings, tier};
 
 /// Replicas must not keep the context alive, because it holds their handles.
 fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
@@ -122,7 +122,7 @@ fn start_jobs(jobs: &Jobs, context: &Arc<NodeContext>, services: &Arc<Services>,
     ruler::start(jobs, &services.ruler);
     scraper::start(jobs, services.scraper.clone(), &services.ruler.configuration);
     forward::start(jobs, &services.forwarder);
-    jobs.supervise_with(JobSpec::always("keep"), services.clone(), |all, _| all.copier.clone().run(all.expiry.clone()));
+    keep::start(jobs, &services.copier, services.expiry.clone());
     deletion::start(jobs, context, log);
     backup_jobs::start(jobs, context, &services.archiver);
     tier::start(jobs, &services.tier);
