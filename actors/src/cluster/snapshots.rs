@@ -94,7 +94,7 @@ async fn expire(context: Arc<NodeContext>, job: Job) {
         let own = context.clone();
         let is_old = move |made_ms| own.clocks.age_ms(made_ms) > own.config.snapshots_keep_ms;
         match context.pool.run(move || remove_older(&dir, is_old)).await {
-            Ok(Ok(_)) => backoff.succeed(),
+            Ok(Ok(())) => backoff.succeed(),
             Ok(Err(error)) => {
                 backoff.fail(Failure::new(format!("remove an expired snapshot: {error}")).lasting());
             }

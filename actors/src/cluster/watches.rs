@@ -1,5 +1,6 @@
 //! Tasks that watch over a running node. Those that wait for other nodes are apart from those that must not.
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -39,8 +40,10 @@ pub(super) fn start(
     log_pressure: watch::Sender<Vec<u64>>,
 ) {
     let log = log.clone();
+    // It outlives a panic, as the announcement in gossip does.
+    let was_ready = Arc::new(AtomicBool::new(false));
     jobs.supervise_with(JobSpec::always("readiness"), context.clone(), move |context, job| {
-        watch_node(context, log.clone(), log_pressure.clone(), job)
+        watch_node(context, log.clone(), log_pressure.clone(), was_ready.clone(), job)
     });
     jobs.supervise_with(JobSpec::always("membership"), context.clone(), watch_membership);
     jobs.supervise_with(JobSpec::always("disk_usage"), context.clone(), measure_disk);
@@ -49,9 +52,13 @@ pub(super) fn start(
 }
 
 /// Keeps the account of the disk, what is announced, and what holds the log back up to date. Waits for no other node.
-async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log_pressure: watch::Sender<Vec<u64>>, job: Job) {
-    // After a panic, gossip may still announce the readiness of the run before.
-    let mut was_ready = context.live().get(&context.node_id()).is_some_and(|own| own.ready);
+async fn watch_node(
+    context: Arc<NodeContext>,
+    log: Arc<NodeLog>,
+    log_pressure: watch::Sender<Vec<u64>>,
+    was_ready: Arc<AtomicBool>,
+    job: Job,
+) {
     let mut syncs = Syncs::default();
     let mut ticks = tokio::time::interval(LOOK_EVERY);
     loop {
@@ -64,7 +71,7 @@ async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log_pressure: 
         let are_heads_large = context.budget.facts_bytes() > context.budget.shares.heads_soft;
         context.fetches.set_pressed(are_heads_large || syncs.are_slow(log.wal.stats()));
         let ready = context.ready().is_ok();
-        if std::mem::replace(&mut was_ready, ready) != ready {
+        if was_ready.swap(ready, Ordering::Relaxed) != ready {
             info!(ready, "readiness changed");
             if let Some(gossip) = context.gossip.get() {
                 gossip.announce(&context.cluster_id(), ready);
