@@ -12,6 +12,7 @@ mod expiry;
 mod first_voters;
 mod flush;
 pub(crate) mod founding;
+mod jobs;
 mod keeping;
 mod leave;
 mod listen;

@@ -12,6 +12,7 @@ pub mod expiry;
 mod handler;
 pub mod healing;
 mod health;
+pub mod jobs;
 mod ledger;
 pub mod node_state;
 mod openapi;
@@ -44,6 +45,7 @@ pub trait Admin:
     + demotion::DemotionAdmin
     + expiry::ExpiryAdmin
     + healing::HealingAdmin
+    + jobs::JobsAdmin
     + node_state::NodeStateAdmin
     + operations::OperationsAdmin
     + queries::QueriesAdmin
@@ -69,6 +71,7 @@ fn topics() -> Vec<(&'static str, Routes)> {
         ("demotion", demotion::routes()),
         ("expiry", expiry::routes()),
         ("cluster", healing::routes()),
+        ("jobs", jobs::routes()),
         ("ledger", ledger::routes()),
         ("node_state", node_state::routes()),
         ("operations", operations::routes()),

@@ -13,6 +13,7 @@ mod expiry;
 mod follow;
 mod healing;
 mod help;
+mod jobs;
 mod ledger;
 mod limits;
 mod memory;
@@ -76,6 +77,8 @@ enum AdminCommand {
     Status(StatusFlags),
     /// List the running queries of all nodes, or stop one.
     Queries(queries::QueriesFlags),
+    /// Show the background jobs of all nodes, and their failures.
+    Jobs(jobs::JobsFlags),
     /// Write all data in memory to block files now. Waits until the files are durable.
     Flush,
     /// Check all blocks on all nodes, and repair damaged ones. Compares the replicas. Fails unless all blocks could be
@@ -161,6 +164,7 @@ pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
         match flags.command {
             AdminCommand::Status(flags) => cluster::status(&client, flags).await,
             AdminCommand::Queries(flags) => queries::run(&client, flags).await,
+            AdminCommand::Jobs(flags) => jobs::run(&client, flags).await,
             AdminCommand::Flush => cluster::flush(&client).await,
             AdminCommand::Scrub(flags) => scrub::run(&client, flags).await,
             AdminCommand::Healing(flags) => healing::show(&client, flags).await,

@@ -151,6 +151,13 @@ groups:
         annotations:
           summary: "A defect of Trine has caused a panic on {{ $labels.instance }}."
 
+      - alert: TrineJobFails
+        expr: trine_job_failing_seconds > 1800
+        labels:
+          severity: warning
+        annotations:
+          summary: "The job {{ $labels.name }} on {{ $labels.instance }} has failed for more than 30 minutes."
+
       - alert: TrineReplicaRestarts
         expr: sum by (instance, cause) (increase(trine_raft_replicas_reopened_total[15m])) > 0
         labels:

@@ -59,6 +59,21 @@ tests:
           - exp_labels: {severity: warning, instance: late}
             exp_annotations: {summary: "A defect of Trine has caused a panic on late."}
 
+  - name: a job fires after half an hour of failures, until it works again
+    interval: 5m
+    input_series:
+      - {series: 'trine_job_failing_seconds{instance="a", name="keep"}', values: 20+300x7 stale}
+      - {series: 'trine_job_failing_seconds{instance="a", name="forward"}', values: 20+300x3 20+300x5}
+    alert_rule_test:
+      - alertname: TrineJobFails
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, name: keep}
+            exp_annotations: {summary: "The job keep on a has failed for more than 30 minutes."}
+      - alertname: TrineJobFails
+        eval_time: 45m
+        exp_alerts: []
+
   - name: an outage is critical only if the disk fills
     interval: 5m
     input_series:

@@ -31,6 +31,7 @@ macro_rules! questions {
 // Each line gives the reply from `node.context` and `node.services`. It may await, and return a `Refusal` with `?`.
 questions! {
     super::blocks::GiveUp => |node, question| question.answer(&node.context).await?;
+    super::jobs::ListJobs => |node, question| question.answer(&node.services.jobs);
     crate::deletion::lease::DeletionChanges => |node, question| question.answer(&node.context).await;
 }
 

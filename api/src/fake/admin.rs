@@ -4,11 +4,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten,
-    AdminHealing, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostBlocks, AdminLostShard, AdminNode, AdminOperation,
-    AdminOperationState, AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode,
-    AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade,
-    AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest,
-    TokenRequest, TokenSecret,
+    AdminHealing, AdminJobs, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostBlocks, AdminLostShard, AdminNode,
+    AdminOperation, AdminOperationState, AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub,
+    AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken,
+    AdminUpgrade, AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest,
+    SettingsRequest, TokenRequest, TokenSecret,
 };
 use trine_protocol::deletions::{Copies, ListedDeletion};
 use trine_store::index::Matcher;
@@ -23,6 +23,7 @@ use crate::admin::cluster::ClusterAdmin;
 use crate::admin::demotion::DemotionAdmin;
 use crate::admin::expiry::{ExpiryAdmin, ExpiryOrder};
 use crate::admin::healing::HealingAdmin;
+use crate::admin::jobs::JobsAdmin;
 use crate::admin::node_state::{NodeStateAdmin, NotAllowed};
 use crate::admin::operations::{OperationChange, OperationsAdmin};
 use crate::admin::queries::QueriesAdmin;
@@ -287,6 +288,13 @@ impl RecoveryAdmin for Cluster {
 
     async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
         self.plan_recovery(request.shards.first().copied()).await
+    }
+}
+
+#[async_trait]
+impl JobsAdmin for Cluster {
+    async fn jobs(&self) -> AdminJobs {
+        AdminJobs::default()
     }
 }
 

@@ -2,7 +2,7 @@
 use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("State", &["status", "queries", "memory", "tenants", "cardinality", "ledger"]),
+    ("State", &["status", "queries", "jobs", "memory", "tenants", "cardinality", "ledger"]),
     ("Settings", &["settings", "expiry", "limits", "demotions", "spread"]),
     ("Access", &["token", "access", "audit"]),
     ("Nodes", &["maintenance", "activate", "may-stop", "configure-node", "drain", "remove-node", "upgrade"]),

@@ -7,6 +7,7 @@ mod deletions;
 mod demotion;
 pub(super) mod expiry;
 mod healing;
+mod jobs;
 mod ledger;
 mod limits;
 mod node_state;

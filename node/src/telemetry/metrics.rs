@@ -5,6 +5,7 @@ mod backups;
 mod document;
 mod expiry;
 mod generator;
+mod jobs;
 mod rules;
 mod scraping;
 mod tier;
@@ -526,6 +527,7 @@ impl MetricsSource for NodeMetrics {
     fn families(&self) -> Vec<MetricFamily> {
         let snapshot = Snapshot::new(&self.cluster);
         let tier = tier::State { cluster: self.cluster.meta().tier.clone(), node: self.cluster.tier_here() };
+        let jobs = self.cluster.jobs_here();
         let others = rules::METRICS
             .iter()
             .chain(scraping::METRICS)
@@ -533,6 +535,7 @@ impl MetricsSource for NodeMetrics {
             .chain(backups::METRICS)
             .map(|metric| metric.family(&self.cluster))
             .chain(tier::METRICS.iter().map(|metric| metric.family(&tier)))
+            .chain(jobs::METRICS.iter().map(|metric| metric.family(&jobs)))
             .chain(expiry::METRICS.iter().map(|metric| metric.family(self)));
         METRICS.iter().map(|metric| metric.family(&snapshot)).chain(others).collect()
     }

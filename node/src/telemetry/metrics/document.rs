@@ -26,6 +26,7 @@ fn the_page_says_what_the_tables_say() {
         .chain(rules::METRICS.iter().chain(scraping::METRICS).chain(generator::METRICS).map(|metric| metric.definition))
         .chain(backups::METRICS.iter().map(|metric| metric.definition))
         .chain(super::tier::METRICS.iter().map(|metric| metric.definition))
+        .chain(super::jobs::METRICS.iter().map(|metric| metric.definition))
         .chain(expiry::METRICS.iter().map(|metric| metric.definition))
         .collect();
     all.sort_by_key(|definition| definition.name);
