@@ -5,6 +5,7 @@
 mod capture;
 mod logs;
 pub(crate) mod metrics;
+mod moved;
 mod samples;
 mod traces;
 
@@ -52,7 +53,7 @@ pub(crate) fn init(config: &TelemetryConfig) -> Result<Captured, Error> {
     let quiet =
         ["object_store", "rmcp"].into_iter().filter(|name| !config.log.is_empty() && !config.log.contains(name));
     let quiet: String = quiet.flat_map(|name| [",", name, "=off"]).collect();
-    let filter = EnvFilter::try_new(format!("{}{quiet}", config.log))
+    let filter = EnvFilter::try_new(format!("{}{quiet}", moved::with_new_paths(&config.log)))
         .map_err(|e| Error::Config { key: "telemetry.log".into(), reason: format!(": {e}") })?;
     let stderr =
         std::io::stderr.with_filter(|event| !(IS_STOPPING.load(Relaxed) && event.target().starts_with("openraft")));
