@@ -1,8 +1,9 @@
-//! A panic stays within its query, rule or shard, and a node can start without rules.
+//! A panic stays within its query, rule, job or shard, and a node can start without rules.
 use std::time::Duration;
 
-use serde_json::json;
-use trine_test_kit::{Cluster, Http, now_ns, until};
+use serde_json::{Value, json};
+use trine_test_kit::mock::reply;
+use trine_test_kit::{Cluster, Http, Mock, now_ms, now_ns, until};
 
 use super::settings::{push, wait_settings};
 use crate::backup::trine;
@@ -100,11 +101,113 @@ async fn a_rule_that_panics_fails_alone_and_is_removed_on_a_node_without_rules()
     assert!(metric(http, "trine_node_panics_total").await < 1.0);
 }
 
+/// Waits until all jobs of the only node meet a condition, and returns them.
+async fn wait_jobs(http: &Http, what: &str, is_met: impl Fn(&str, &Value) -> bool) -> Vec<Value> {
+    until(what, TIMEOUT, || async {
+        let all = http.try_json("/admin/v1/jobs", &[]).await?;
+        let jobs = all["nodes"][0]["jobs"].as_array().cloned().unwrap_or_default();
+        let left: Vec<Value> = jobs.iter().filter(|job| !is_met(job["name"].as_str().unwrap(), job)).cloned().collect();
+        if left.is_empty() && !jobs.is_empty() { Ok(jobs) } else { Err(Value::Array(left).to_string()) }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn each_job_works_again_after_a_panic_and_the_reconciler_ends_the_process() {
+    // These jobs end a round every few seconds.
+    const BUSY: [&str; 14] = [
+        "backfills",
+        "forward",
+        "forward_receivers",
+        "hand_over",
+        "keep",
+        "keep_progress",
+        "leaders",
+        "membership",
+        "outages",
+        "readiness",
+        "rules",
+        "scale_in",
+        "settings",
+        "span_metrics",
+    ];
+    let target = Mock::start(|_| reply(200, &[("content-type", "text/plain; version=0.0.4")], "probe 1\n"));
+    let receiver = Mock::start(|_| reply(204, &[], ""));
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("prometheus.yml");
+    let config = json!({
+        "global": {"scrape_interval": "1s"},
+        "scrape_configs": [{"job_name": "a", "static_configs": [{"targets": [target.url.replace("http://", "")]}]}],
+        "remote_write": [{
+            "url": receiver.url,
+            "queue_config": {"batch_send_deadline": "1s"},
+            "write_relabel_configs": [{"source_labels": ["__name__"], "regex": "fresh", "action": "keep"}],
+        }],
+    });
+    std::fs::write(&file, config.to_string()).unwrap();
+    let builder = Cluster::builder(1).settings(&[&format!("prometheus.config_file={file:?}")]);
+    let mut cluster = builder.env("TRINE_TEST_BUG", "panics").start().await;
+    wait_settings(&cluster).await;
+    let http = &cluster.http.clone();
+    let quick = "admin settings set remote_write.delay=2s retention.delay=0s logs.delete_request_cancel_period=0s";
+    trine(&cluster, quick, 0, &[]).await;
+    trine(&cluster, "keep add errors --traces {status=error} --no-wait", 0, &[]).await;
+    push(http, "a", "secret").await.unwrap().success().unwrap();
+    wait_text(http, "/api/v1/query", &[("query", "probe")], "probe").await;
+    let before = wait_jobs(http, "busy jobs", |name, job| !BUSY.contains(&name) || job["state"] == "running").await;
+    assert!(BUSY.iter().all(|name| before.iter().any(|job| job["name"] == *name)), "{before:?}");
+
+    // Running tasks panic now, and those of the backup and the deletion once they have begun.
+    store_group(http, "panic_in_job", &[("one", "vector(1)")]).await;
+    wait_jobs(http, "a panic in each running job", |_, job| job["tasks"] == 0 || job["panics"] != 0).await;
+    trine(&cluster, &format!("backup create --to {}", dir.path().join("backups").display()), 0, &["done"]).await;
+    trine(&cluster, r#"delete logs {app="a"}"#, 0, &[]).await;
+    // The remaining jobs have no work, so they panic while they look for some.
+    store_group(http, "panic_in_keys", &[("two", "vector(2)")]).await;
+    let all = wait_jobs(http, "a panic in each job", |_, job| job["panics"] != 0).await;
+    assert!(metric(http, "trine_job_panics_total").await >= all.len() as f64);
+
+    let since_ms = now_ms();
+    // The receiver gets this series only if scrapes, rules and forwarding all work.
+    store_group(http, "after", &[("fresh", &format!("timestamp(probe) * 1000 > {since_ms}"))]).await;
+    until("a forwarded result of a new scrape", TIMEOUT, || async {
+        let sent = metric(http, "prometheus_remote_storage_samples_total").await;
+        if sent > 0.0 { Ok(()) } else { Err(http.get("/api/v1/rules", &[]).await.text()) }
+    })
+    .await;
+    wait_text(http, "/loki/api/v1/delete", &[], "processed").await;
+    wait_jobs(http, "jobs that work again", |name, job| {
+        let was_running =
+            name != "founding" && before.iter().any(|old| old["name"] == name && old["state"] == "running");
+        let has_succeeded = job["last_success_unix_ms"].as_i64() > Some(since_ms);
+        job["problem"].is_null()
+            && (!was_running || job["state"] == "running")
+            && (has_succeeded || !BUSY.contains(&name))
+    })
+    .await;
+    trine(&cluster, "admin jobs", 0, &["PANICS", "forward", "running"]).await;
+
+    let group = json!({"name": "panic_in_reconciler", "rules": [{"record": "three", "expr": "vector(3)"}]});
+    // The process may end before it answers.
+    drop(http.try_post("/prometheus/config/v1/rules/space", &[], group.to_string().into()).await);
+    let program = cluster.program(0);
+    let status = until("the end of the process", TIMEOUT, || {
+        std::future::ready(program.status().unwrap().ok_or_else(|| program.log()))
+    })
+    .await;
+    assert_eq!(status.code(), Some(70), "{}", program.log());
+}
+
 #[tokio::test]
 async fn an_entry_that_panics_on_all_replicas_closes_only_its_shard_and_loses_nothing() {
     const STREAMS: usize = 20;
     let mut cluster = start(3).await;
     cluster.settle().await;
+    until("the jobs of all nodes", TIMEOUT, || async {
+        let all = cluster.http.try_json("/admin/v1/jobs", &[]).await?;
+        if (0..3usize).all(|n| all["nodes"][n]["jobs"][0].is_object()) { Ok(()) } else { Err(all.to_string()) }
+    })
+    .await;
     let http = &cluster.http.clone();
     for n in 0..STREAMS {
         push(http, &n.to_string(), "before").await.unwrap().success().unwrap();
