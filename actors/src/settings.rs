@@ -14,8 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::future::join_all;
 use tokio::time::Instant;
+use tonic::{Code, Status};
 use tracing::{info, warn};
 
 pub(crate) use estimate::frees_bytes;
@@ -23,12 +25,13 @@ pub(crate) use estimate::frees_bytes;
 use crate::config::ClusterConfig;
 use crate::config::retention_periods::{RetentionPeriods, RulesByTenant};
 use crate::context::NodeContext;
+use crate::context::ask::Question;
 use crate::context::file_settings::FileSettings;
 use crate::error::chain;
 use crate::host::level::Level;
 use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::{Command, MetaState, Setting, SettingValue, SettingsRows, SettingsTable};
-use crate::rpc::proto;
+use crate::rpc::{Call, proto};
 use crate::shard::Expiry;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -249,19 +252,37 @@ enum Answer {
     Silent,
 }
 
+/// Asks a node for its clock and the settings in its file.
+struct Declare;
+
+#[async_trait]
+impl Question for Declare {
+    /// `None` if the node's release does not have the method.
+    type Reply = Option<proto::SettingsReply>;
+
+    fn timeout(&self) -> Duration {
+        PATIENCE
+    }
+
+    async fn send(&self, call: Call) -> Result<Self::Reply, Status> {
+        match proto::SettingsRequest::default().send(call).await {
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            reply => reply.map(Some),
+        }
+    }
+}
+
 async fn ask(context: &NodeContext, node: u64) -> (u64, Answer) {
-    let Ok(mut client) = context.peers.client(node) else { return (node, Answer::Silent) };
-    let request = proto::SettingsRequest { to: context.peers.to(node), change: Vec::new().into() };
-    let answer = match tokio::time::timeout(PATIENCE, client.settings(request)).await {
-        Ok(Ok(reply)) => {
-            let reply = reply.into_inner();
+    let answer = match context.ask(node, &Declare).await {
+        Ok(Some(reply)) => {
+            // The clock is compared at once, because a wait for slower nodes would look like skew.
             context.clocks.hear(node, reply.unix_ms, reply.trusted_ms.unwrap_or(reply.unix_ms), reply.has_jump);
             let proto::SettingsReply { metadata_index, wants_tier, .. } = reply;
             let declared = FileSettings::try_from(reply);
             declared.map_or(Answer::OldRelease, |declared| Answer::Declared { declared, metadata_index, wants_tier })
         }
-        Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => Answer::OldRelease,
-        Ok(Err(_)) | Err(_) => Answer::Silent,
+        Ok(None) => Answer::OldRelease,
+        Err(_) => Answer::Silent,
     };
     (node, answer)
 }

@@ -19,10 +19,9 @@ use trine_store::model::Signal;
 use trine_store::model::signal::key_hash;
 
 use crate::context::NodeContext;
-use crate::error::PeerError;
 use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::MetaState;
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use bucket::Rate;
 use counts::Counts;
 use rates::Gates;
@@ -34,8 +33,6 @@ pub use table::TenantLimits;
 
 /// Interval between reports of active series.
 const TICK: Duration = Duration::from_secs(1);
-/// Time limit for the answer of the node that counts. Clients wait for it with every request of a limited tenant.
-const PATIENCE: Duration = Duration::from_millis(300);
 
 /// A request that is over its tenant's rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,17 +154,12 @@ impl Limits {
         }
         let request = proto::LimitsRequest { usage_of: tenant.to_owned(), ..proto::LimitsRequest::default() };
         let mut usage = [Usage::default(); Signal::ALL.len()];
-        for told in self.ask(node, request).await.map(|reply| reply.usage).unwrap_or_default() {
+        for told in self.context.ask(node, &request).await.map(|reply| reply.usage).unwrap_or_default() {
             if let Some(signal) = signal_of(told.signal) {
                 usage[signal as usize - 1] = Usage { per_second: told.per_second, active_series: told.active_series };
             }
         }
         usage
-    }
-
-    async fn ask(&self, node: u64, request: proto::LimitsRequest) -> Result<proto::LimitsReply, PeerError> {
-        let mut client = self.context.peers.client(node)?;
-        answer(PATIENCE, client.limits(proto::LimitsRequest { to: self.context.peers.to(node), ..request })).await
     }
 
     /// Answers another node.

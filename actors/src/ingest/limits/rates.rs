@@ -172,7 +172,7 @@ impl Limits {
         let request = proto::LimitsRequest { rates: vec![claim.clone()], ..proto::LimitsRequest::default() };
         let grant = match node == self.context.node_id() {
             true => Some(self.grant_rate(&claim, Instant::now())),
-            false => self.ask(node, request).await.ok().and_then(|reply| reply.rates.first().copied()),
+            false => self.context.ask(node, &request).await.ok().and_then(|reply| reply.rates.first().copied()),
         };
         if let Some(proto::RateGrant { granted, pause_ms }) = grant {
             let granted = granted as usize;

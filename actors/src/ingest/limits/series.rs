@@ -214,7 +214,7 @@ impl Limits {
         let (node, _) = self.counting_node(&claim.tenant);
         if node != self.context.node_id() && !self.trackers.is_silent(node) {
             let request = proto::LimitsRequest { series: vec![claim.clone()], ..proto::LimitsRequest::default() };
-            let reply = self.ask(node, request).await.ok().and_then(|reply| reply.series.into_iter().next());
+            let reply = self.context.ask(node, &request).await.ok().and_then(|reply| reply.series.into_iter().next());
             if let Some(grant) = reply.filter(|grant| grant.granted.len() == claim.counts.len()) {
                 return grant;
             }
@@ -285,7 +285,7 @@ impl Limits {
                 continue;
             }
             let request = proto::LimitsRequest { series, ..proto::LimitsRequest::default() };
-            if let Err(error) = self.ask(node, request).await {
+            if let Err(error) = self.context.ask(node, &request).await {
                 tracing::debug!(node, %error, "the node that counts active series does not answer");
             }
         }
