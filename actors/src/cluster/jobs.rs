@@ -35,9 +35,10 @@ impl Cluster {
     /// The jobs of all nodes, by the name of the node. Below feature level 4, each other node has an error.
     pub async fn jobs_of_all(&self) -> AdminJobs {
         let own = std::future::ready(ListJobs.answer(&self.services.jobs));
+        let unreadable = |error: serde_json::Error| format!("its reply is unreadable: {error}");
         let mut nodes = Vec::new();
         for (node, reply) in self.context.ask_all(&ListJobs, own).await {
-            let jobs = reply.map_err(|error| chain(&error)).and_then(|json| read(&json));
+            let jobs = reply.map_err(|error| chain(&error)).and_then(|json| read(&json).map_err(unreadable));
             let error = jobs.as_ref().err().cloned();
             nodes.push(NodeJobs { node: node.name, jobs: jobs.unwrap_or_default(), error });
         }
@@ -46,8 +47,8 @@ impl Cluster {
     }
 }
 
-fn read(json: &str) -> Result<Vec<JobStatus>, String> {
-    serde_json::from_str(json).map_err(|error| format!("its reply is unreadable: {error}"))
+fn read(json: &str) -> serde_json::Result<Vec<JobStatus>> {
+    serde_json::from_str(json)
 }
 
 #[cfg(test)]
