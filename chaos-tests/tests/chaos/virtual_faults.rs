@@ -5,6 +5,7 @@ mod clients;
 mod fault;
 mod scenario;
 mod stage;
+mod workload;
 
 use std::ops::Range;
 

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
+use tracing_subscriber::fmt::{MakeWriter, TestWriter};
 use tracing_subscriber::util::SubscriberInitExt;
 use trine_raft::virtual_time::HEAD_START;
 
@@ -36,6 +37,15 @@ thread_local! {
 
 /// Runs a test that starts nodes with [`Process::start`].
 pub(crate) fn run<T: 'static>(test: impl Future<Output = T> + 'static) -> T {
+    run_with(TICK, TestWriter::new(), test)
+}
+
+/// Works like [`run`] with ticks of another length, and another place for the log. Longer ticks need less CPU.
+pub(crate) fn run_with<T: 'static>(
+    length: Duration,
+    writer: impl for<'w> MakeWriter<'w> + Send + Sync + 'static,
+    test: impl Future<Output = T> + 'static,
+) -> T {
     let (runtime, tasks) = (paused().build().unwrap(), LocalSet::new());
     let mut now = runtime.block_on(async {
         tokio::time::advance(HEAD_START).await;
@@ -43,16 +53,16 @@ pub(crate) fn run<T: 'static>(test: impl Future<Output = T> + 'static) -> T {
     });
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "trine=info".into());
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_timer(Since(now));
-    let _logging = log.with_test_writer().set_default();
+    let _logging = log.with_writer(writer).set_default();
     let test = tasks.spawn_local(test);
     let mut running: Vec<(Arc<Machine>, SystemRunner)> = Vec::new();
     while !test.is_finished() {
-        now += TICK;
-        tasks.block_on(&runtime, tick(now));
+        now += length;
+        tasks.block_on(&runtime, tick(now, length));
         // A killed node lets go of its files before the next one opens them.
         running.extract_if(.., |(machine, _)| machine.is_off()).for_each(|(machine, runner)| machine.shut_down(runner));
         running.extend(BOOTING.take().into_iter().map(|machine| (machine.clone(), machine.boot(paused()))));
-        running.iter().for_each(|(machine, runner)| machine.step(runner, tick(now)));
+        running.iter().for_each(|(machine, runner)| machine.step(runner, tick(now, length)));
     }
     running.into_iter().for_each(|(machine, runner)| machine.shut_down(runner));
     runtime.block_on(test).unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
@@ -65,13 +75,13 @@ fn paused() -> Builder {
 }
 
 /// Lets the tasks of this runtime work during the tick before `end`. The clock of a new or paused node jumps there first.
-async fn tick(end: Instant) {
+async fn tick(end: Instant, length: Duration) {
     // Tokio's timers have whole milliseconds.
     let left = Duration::from_millis((end - Instant::now()).as_millis() as u64);
-    if left > TICK {
-        tokio::time::advance(left - TICK).await;
+    if left > length {
+        tokio::time::advance(left - length).await;
     }
-    tokio::time::sleep(left.min(TICK)).await;
+    tokio::time::sleep(left.min(length)).await;
 }
 
 /// Begins a log line with the virtual seconds since the start of the test, and the node.

@@ -4,6 +4,8 @@ use std::time::Duration;
 use super::stage::{NODES, Stage};
 use crate::virtual_time::Quality;
 
+const JUMP_MS: i64 = 400 * 86_400_000;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
     /// Only clients reach the leader.
@@ -22,6 +24,11 @@ pub(super) enum Fault {
     StopLeader,
     /// All nodes end at once, with writes that are not synced.
     KillAll,
+    /// The leader's clock jumps beyond every retention and cancel window.
+    ClockAhead,
+    ClockBehind,
+    /// All clocks jump ahead, as with a bad time server.
+    AllClocksAhead,
 }
 
 impl Fault {
@@ -36,6 +43,8 @@ impl Fault {
         Self::StopLeader,
         Self::KillAll,
     ];
+    /// These matter only to features that go by the time.
+    pub(super) const CLOCKS: [Self; 3] = [Self::ClockAhead, Self::ClockBehind, Self::AllClocksAhead];
 
     /// Begins the fault. `leader` leads some group, and `other` is another node.
     pub(super) async fn inject(self, stage: &Stage, leader: usize, other: usize) {
@@ -47,6 +56,9 @@ impl Fault {
             Self::Halves => cut(stage, |from, to| half(from) != half(to)),
             Self::BadNetwork => stage.network.set_quality(Quality { delay_ms_max: 120, loss: 0.1, resets: 0.02 }),
             Self::PauseLeader => stage.node(leader).unwrap().set_paused(true),
+            Self::ClockAhead => stage.node(leader).unwrap().set_clock_error_ms(JUMP_MS),
+            Self::ClockBehind => stage.node(leader).unwrap().set_clock_error_ms(-JUMP_MS),
+            Self::AllClocksAhead => (0..NODES).for_each(|node| stage.node(node).unwrap().set_clock_error_ms(JUMP_MS)),
             Self::KillLeader => stage.kill(leader),
             Self::StopLeader => {
                 let stop = |node: trine_actors::Cluster| async move {

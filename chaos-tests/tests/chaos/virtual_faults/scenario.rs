@@ -61,12 +61,12 @@ async fn rounds(stage: &Rc<Stage>, faults: &[Fault], mut rng: StdRng, rests: boo
     Some(())
 }
 
-async fn until_ready(stage: &Stage) -> Option<()> {
+pub(super) async fn until_ready(stage: &Stage) -> Option<()> {
     let is_ready = |node| stage.node(node).unwrap().ready().map_err(|reason| format!("node-{}: {reason}", node + 1));
-    stage.until("all nodes are ready", async || (0..NODES).try_for_each(is_ready)).await
+    stage.until("all nodes are ready", async || (0..stage.configs.len()).try_for_each(is_ready)).await
 }
 
-async fn leader_of(stage: &Stage, shard: u32) -> Option<usize> {
+pub(super) async fn leader_of(stage: &Stage, shard: u32) -> Option<usize> {
     let leads =
         |node: &usize| stage.node(*node).unwrap().own_status().replicas.iter().any(|r| r.shard == shard && r.leads);
     stage.until("the group has a leader", async || (0..NODES).find(leads).ok_or_else(|| format!("shard {shard}"))).await
@@ -94,7 +94,7 @@ async fn start_operation(stage: &Stage, round: usize, shard: u32, replica: usize
     stage.until("the operation starts", async || stage.ask(0, start).await).await.map(Some)
 }
 
-fn move_of(meta: &MetaState, shard: u32, replica: usize) -> Option<Wish> {
+pub(super) fn move_of(meta: &MetaState, shard: u32, replica: usize) -> Option<Wish> {
     let record = &meta.shards[&shard];
     let from = &meta.nodes[&record.replicas.get(replica)?.node];
     let to = meta.nodes.values().find(|node| record.nodes().all(|holder| holder != node.id))?;

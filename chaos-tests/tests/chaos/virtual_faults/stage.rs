@@ -17,17 +17,22 @@ const SHARDS: u32 = 2;
 /// Virtual time in which a cluster without faults must make progress.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) struct Stage {
+pub(crate) struct Stage {
     pub(super) network: Network,
     pub(super) configs: Vec<ClusterConfig>,
     pub(super) history: History,
     bug: Option<&'static str>,
+    /// A name for `Bugs` that breaks no promise.
+    pub(super) quirk: &'static str,
+    /// Whether the nodes may report missing blocks, as during a restore.
+    pub(super) may_heal: bool,
+    pub(super) timeout: Duration,
     nodes: [RefCell<Option<Process>>; NODES],
     /// Violations that the history does not show.
     noted: RefCell<Vec<Violation>>,
     /// Whether some follower has taken a block of its leader.
     pub(super) has_fetched: Cell<bool>,
-    _dir: TempDir,
+    pub(super) dir: TempDir,
 }
 
 impl Stage {
@@ -45,10 +50,13 @@ impl Stage {
             configs,
             history: History::default(),
             bug,
+            quirk: "",
+            may_heal: false,
+            timeout: TIMEOUT,
             nodes: Default::default(),
             noted: RefCell::default(),
             has_fetched: Cell::new(false),
-            _dir: dir,
+            dir,
         }
     }
 
@@ -78,24 +86,26 @@ impl Stage {
     /// Ends all faults, and starts the nodes that are down.
     pub(super) async fn heal(&self) {
         self.network.heal();
+        let bugs = format!("{},{}", self.quirk, self.bug.unwrap_or_default());
         for (node, config) in self.nodes.iter().zip(&self.configs) {
             if let Some(process) = &*node.borrow() {
                 process.set_paused(false);
                 process.set_disk_stalled(false);
+                process.set_clock_error_ms(0);
                 continue;
             }
-            node.replace(Some(Process::start(&self.network, config, self.bug).await));
+            node.replace(Some(Process::start(&self.network, config, Some(bugs.as_str())).await));
         }
     }
 
     /// Waits for a condition. A node's failure ends the wait, because the run is lost then.
     pub(super) async fn until<T>(&self, what: &str, probe: impl AsyncFn() -> Result<T, String>) -> Option<T> {
-        let outcome = try_until(what, TIMEOUT, || async {
+        let outcome = try_until(what, self.timeout, || async {
             (0..NODES).for_each(|node| self.note_failures(node));
             if !self.noted.borrow().is_empty() {
                 return Ok(None);
             }
-            tokio::time::timeout(TIMEOUT, probe()).await.map_err(|_| "no answer".to_owned())?.map(Some)
+            tokio::time::timeout(self.timeout, probe()).await.map_err(|_| "no answer".to_owned())?.map(Some)
         });
         let stalled = |error: &TimedOut| self.note(None, Broken::Stalled { what: error.to_string() });
         outcome.await.inspect_err(stalled).ok()?
@@ -121,8 +131,8 @@ impl Stage {
                 Broken::Damaged { what: "the leader's block differs from this replica's rows".into() },
             );
         }
-        let damage =
-            process.healing().records().into_iter().map(|record| Broken::Damaged { what: format!("{record:?}") });
+        let records = if self.may_heal { Vec::new() } else { process.healing().records() };
+        let damage = records.into_iter().map(|record| Broken::Damaged { what: format!("{record:?}") });
         let books =
             (process.unbalanced_rows() > 0).then(|| Broken::Books { what: "a manifest does not balance".into() });
         process.take_failures().into_iter().chain(damage).chain(books).for_each(|broken| self.note(Some(node), broken));

@@ -11,6 +11,7 @@ use chitchat::transport::{Socket, Transport};
 use tokio::io::DuplexStream;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{SetOnce, mpsc};
+use trine_actors::host::virtual_host::CLOCK_ERROR_MS;
 use trine_actors::{ClusterConfig, VirtualHost};
 use trine_chaos_tests::nemesis::checker::Broken;
 use trine_raft::virtual_time::Pipes;
@@ -33,7 +34,7 @@ pub(super) struct Machine {
     pub(super) name: String,
     ip: IpAddr,
     network: Network,
-    bugs: Bugs,
+    pub(super) bugs: Bugs,
     pub(super) booted: SetOnce<(Handle, System)>,
     wal: Mutex<Option<Stepper>>,
     state: Mutex<State>,
@@ -44,6 +45,8 @@ pub(super) struct State {
     pub(super) is_off: bool,
     pub(super) is_paused: bool,
     pub(super) is_disk_stalled: bool,
+    /// Time by which the wall clock is ahead.
+    pub(super) clock_error_ms: i64,
     /// Panics of the node's tasks, and its exit.
     pub(super) failures: Vec<Broken>,
 }
@@ -70,6 +73,7 @@ impl Machine {
     pub(super) fn boot(self: &Arc<Self>, mut builder: Builder) -> SystemRunner {
         static HOOK: Once = Once::new();
         HOOK.call_once(record_panics);
+        CLOCK_ERROR_MS.get_or_init(|| clock_error_ms as fn() -> i64);
         let machine = Arc::downgrade(self);
         builder.on_thread_start(move || CURRENT.set(machine.upgrade()));
         let runner = System::with_tokio_rt(|| builder.build().unwrap());
@@ -97,6 +101,10 @@ impl Machine {
         drop(runner);
         *self.wal.lock().unwrap() = None;
     }
+}
+
+fn clock_error_ms() -> i64 {
+    Machine::current().map_or(0, |machine| machine.state().clock_error_ms)
 }
 
 /// Tokio catches the panic of a task, so only a hook sees all of them.

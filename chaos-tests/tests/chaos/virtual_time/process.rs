@@ -45,6 +45,16 @@ impl Process {
         self.machine.state().is_disk_stalled = is_stalled;
     }
 
+    /// Sets the wall clock ahead, or behind if negative. Only requests that run inside the node see that clock.
+    pub(crate) fn set_clock_error_ms(&self, error_ms: i64) {
+        self.machine.state().clock_error_ms = error_ms;
+    }
+
+    /// Returns the node's known bugs and holds.
+    pub(crate) fn bugs(&self) -> Bugs {
+        self.machine.bugs.clone()
+    }
+
     /// Takes the node's panics and its exit.
     pub(crate) fn take_failures(&self) -> Vec<Broken> {
         std::mem::take(&mut self.machine.state().failures)
