@@ -36,6 +36,8 @@
 //!   request reason(u8) count (tenant facts)*       the request is as in kind 3
 //! kind 16, take back expiry that lies in the future (from level 4 on):
 //!   signal(u8) now_ms cutoffs                      these replace the cut-offs after `now_ms`
+//! kind 17, close or open a tenant (from level 4 on):
+//!   step(u8) id tenant
 //!
 //! version(u8 = 2), from level 2 on: the same, followed by
 //!   time_ms(u64) splits(u16)                       the leader's time, and the splits that it had applied
@@ -45,7 +47,7 @@ use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::CompactRequest;
 use crate::generator::Command;
 use crate::level::Level;
-use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep};
+use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep, TenantStep};
 use crate::lost::Loss;
 use crate::model::{STORED_TENANT_BYTES_MAX, Signal, Spreads};
 use crate::objects::ObjectChange;
@@ -170,6 +172,7 @@ pub enum Entry<'a> {
     },
     Generator(Command),
     DeleteLines(LinesStep),
+    DeleteTenant(TenantStep),
     AgeStreams(AgesChange),
     Objects(ObjectChange),
     /// `spreads` has the places of all log entries before the split.
@@ -224,6 +227,7 @@ impl<'a> Entry<'a> {
                     cutoffs: Cutoffs::decode(r)?,
                 })
             }),
+            17 => whole(&mut r, |r| TenantStep::decode(r).map(Self::DeleteTenant)),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -377,6 +381,13 @@ pub fn encode_generator(command: &Command) -> Vec<u8> {
 /// Encodes a step of a request to delete log lines or traces. The shard must have [`LinesStep::level`].
 pub fn encode_delete_lines(step: &LinesStep) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 9];
+    step.encode(&mut out);
+    out
+}
+
+/// Encodes a step in the deletion of a tenant. The shard must have level 4.
+pub fn encode_delete_tenant(step: &TenantStep) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 17];
     step.encode(&mut out);
     out
 }

@@ -34,7 +34,7 @@ pub use tenant::Counts;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::level::Level;
-use crate::limits::DeleteSeries;
+use crate::limits::{Cutoffs, DeleteSeries};
 use crate::model::slot_of_trace;
 use crate::model::tenant::is_companion;
 use crate::slots::SlotRange;
@@ -192,6 +192,15 @@ impl Generator {
             table.delete(settings, &delete.matchers);
         }
         self.sum_usage();
+    }
+
+    /// Drops the counters, waiting spans and shipped counts of closed tenants.
+    pub(crate) fn forget_closed(&mut self, cutoffs: &Cutoffs) {
+        if cutoffs.has_closed() {
+            self.tenants.retain(|name, _| !cutoffs.is_closed(name));
+            self.sums.forget(|name| cutoffs.is_closed(name));
+            self.sum_usage();
+        }
     }
 
     /// Counts the spans of a checked part. `streams` has the keys of its definitions.

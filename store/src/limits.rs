@@ -4,6 +4,7 @@
 //! leaves out what they hide when it rewrites a block.
 mod lines;
 mod streams;
+mod tenants;
 mod traces;
 
 use std::collections::BTreeMap;
@@ -11,8 +12,10 @@ use std::sync::Arc;
 
 pub use lines::{DeleteLines, DeleteStep, LineTombstone, LineTombstones, LinesStep};
 pub use streams::{AgesChange, StreamAge, StreamAges, StreamCutoffs, StreamRules};
+pub use tenants::TenantStep;
 pub use traces::{DeleteTraces, HiddenTraces, TraceIds};
 
+use self::tenants::CLOSED;
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::index::{MatchOp, Matcher};
 use crate::model::tenant::kind_of;
@@ -48,9 +51,9 @@ impl Cutoffs {
         self.tenants.get(tenant).or_else(|| self.tenants.get(kind_of(tenant)?)).copied().unwrap_or(self.all)
     }
 
-    /// The greatest cut-off of any tenant.
+    /// The greatest cut-off of any tenant that is not closed.
     pub fn greatest(&self) -> i64 {
-        self.tenants.values().copied().fold(self.all, i64::max)
+        self.tenants.values().copied().filter(|cutoff| *cutoff != CLOSED).fold(self.all, i64::max)
     }
 
     /// Whether nothing ever expires.
@@ -60,16 +63,19 @@ impl Cutoffs {
 
     /// Moves every tenant's cut-off to that of `to`, but never back: what has expired may be gone already.
     pub fn advance(&mut self, to: &Self) {
-        let all = self.all.max(to.all);
-        let names = self.tenants.keys().chain(to.tenants.keys());
-        *self = Self::new(all, names.map(|name| (&**name, self.of(name).max(to.of(name)))));
+        self.combine(to, i64::max);
     }
 
     /// Replaces each cut-off after `now` by that of `to`. Only a wrong clock makes such a one, and it refuses all fresh facts.
     pub(crate) fn rewind(&mut self, now: i64, to: &Self) {
-        let choose = |own: i64, other: i64| if own > now { other.min(now) } else { own };
+        self.combine(to, |own, other| if own > now { other.min(now) } else { own });
+    }
+
+    /// Chooses between each cut-off and that of `to`. Expiry opens no closed tenant.
+    fn combine(&mut self, to: &Self, choose: impl Fn(i64, i64) -> i64) {
+        let chosen = |name: &str| if self.is_closed(name) { CLOSED } else { choose(self.of(name), to.of(name)) };
         let names = self.tenants.keys().chain(to.tenants.keys());
-        *self = Self::new(choose(self.all, to.all), names.map(|name| (&**name, choose(self.of(name), to.of(name)))));
+        *self = Self::new(choose(self.all, to.all), names.map(|name| (&**name, chosen(name))));
     }
 
     /// Whether any tenant's cut-off is later than that of `other` by `step` at least.

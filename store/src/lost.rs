@@ -27,6 +27,11 @@ impl Contents {
         self.0.as_ref().is_none_or(|all| all.iter().any(has))
     }
 
+    /// Whether one of some tenants may have facts or metadata.
+    pub(crate) fn may_have_any(&self, is_meant: impl Fn(&str) -> bool) -> bool {
+        self.0.as_ref().is_none_or(|all| all.iter().any(|own| is_meant(&own.tenant)))
+    }
+
     /// The known tenants, each with its first and last time.
     pub fn times(&self) -> impl Iterator<Item = (&str, i64, i64)> {
         let all = self.0.iter().flatten().map(|own| (&*own.tenant, own.times.0, own.times.1));

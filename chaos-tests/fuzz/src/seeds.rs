@@ -11,10 +11,11 @@ use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::put_uvarint;
 use trine_store::entry::{
-    SealReason, WriteEntryBuilder, encode_give_up, encode_objects, encode_register, encode_rewind, encode_seal,
-    encode_seal_rows,
+    SealReason, WriteEntryBuilder, encode_delete_tenant, encode_give_up, encode_objects, encode_register,
+    encode_rewind, encode_seal, encode_seal_rows,
 };
 use trine_store::level::Level;
+use trine_store::limits::TenantStep;
 use trine_store::lost::{Loss, LossReason};
 use trine_store::model::{AttrsBuilder, LabelsBuilder, Scope, Signal, Value, intrinsic};
 use trine_store::objects::{Object, ObjectChange, Objects};
@@ -183,6 +184,7 @@ fn entries() -> Vec<Vec<u8>> {
     entries.extend(crate::apply::Log::counting().add_up(&rows_part(Signal::Traces)));
     entries.extend([encode_seal(SealReason::HeadAge), encode_seal_rows(Signal::Logs)]);
     entries.push(encode_rewind(Signal::Logs, 9, &Default::default()));
+    entries.extend([true, false].map(|closes| encode_delete_tenant(&TenantStep { closes, id: 7, tenant: "a".into() })));
     entries.extend([ObjectChange::Stored(object()), ObjectChange::Round(1)].iter().map(encode_objects));
     let request = CompactRequest { signal: Signal::Logs, window_ms: 0, inputs: vec![object().block.file.clone()] };
     entries.push(encode_give_up(&request, &Loss { reason: LossReason::Requested, facts: [("t".into(), 2)].into() }));

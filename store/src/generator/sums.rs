@@ -150,6 +150,23 @@ impl Sums {
         }
     }
 
+    /// Drops the sums and shipped counts of some tenants. An emptied piece stays, because the sums know pieces by number.
+    pub(super) fn forget(&mut self, is_gone: impl Fn(&str) -> bool) {
+        self.tenants.retain(|name, _| !is_gone(name));
+        for piece in &mut Arc::make_mut(&mut self.shipment).pieces {
+            let mut r = Reader::new(&piece[..]);
+            let mut kept: Vec<u8> = Vec::new();
+            let mut start = 0;
+            while let Ok(counted) = Counted::decode(&mut r) {
+                if !is_gone(counted.tenant) {
+                    kept.extend_from_slice(&piece[start..r.position()]);
+                }
+                start = r.position();
+            }
+            *piece = kept.into();
+        }
+    }
+
     /// Follows new settings.
     pub(super) fn configure(&mut self, all: &SettingsByTenant) {
         let mut bytes = 0;

@@ -39,6 +39,8 @@ pub enum Companion {
 }
 
 impl Companion {
+    pub(crate) const ALL: [Self; 2] = [Self::Kept, Self::Usage];
+
     /// End of the name. In tables of retention, it alone stands for all companions of this kind that are not named.
     pub const fn suffix(self) -> &'static str {
         match self {
@@ -54,7 +56,7 @@ impl Companion {
 
     /// Returns the owner and the kind of a companion; `None` for any other name.
     pub fn split(name: &str) -> Option<(&str, Self)> {
-        [Self::Kept, Self::Usage].into_iter().find_map(|kind| Some((name.strip_suffix(kind.suffix())?, kind)))
+        Self::ALL.into_iter().find_map(|kind| Some((name.strip_suffix(kind.suffix())?, kind)))
     }
 }
 

@@ -349,7 +349,11 @@ impl CompactJob {
         // Blocks without samples may have metadata of metrics, which stays unless samples went.
         let has_lost =
             |c: &CompactedFacts| c.folded + c.expired + c.deleted > 0 || (c.moved > 0 && signal != Signal::Metrics);
-        if facts == 0 && counts.iter().any(has_lost) {
+        let closed = counts.iter().filter(|c| self.limits.cutoffs.is_closed(&c.tenant)).count();
+        // The deletion of a tenant must leave the metadata of the others.
+        let has_metadata = |c: &CompactedFacts| !self.limits.cutoffs.is_closed(&c.tenant) && !has_lost(c);
+        let is_needless = if closed > 0 { !counts.iter().any(has_metadata) } else { counts.iter().any(has_lost) };
+        if facts == 0 && is_needless {
             return Ok(Compacted { compaction, inputs, output: None, facts: counts });
         }
         let (file, bytes, crc) = out.finish().map_err(io_error("write", path))?;

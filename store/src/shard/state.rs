@@ -22,6 +22,7 @@ use crate::slots::{PastSplit, Share, Split};
 use crate::tsdb::{self, MetricsHead, MetricsView, SeriesRef};
 
 mod sealing;
+mod tenants;
 
 /// Stands in the table of references for a stream whose head was sealed.
 const SEALED_REF: u32 = u32::MAX;
@@ -176,6 +177,10 @@ impl ShardState {
         match entry {
             // Its leader has checked its facts against slots that the shard no longer has.
             Entry::Write { .. } if stamp.splits != self.splits_count() => Ok(Applied::UnknownTable),
+            // Its leader checks the parts again, and then refuses those of the closed tenant.
+            Entry::Write { ref parts, .. } if parts.iter().any(|part| self.is_closed(part.tenant)) => {
+                Ok(Applied::UnknownTable)
+            }
             Entry::Split { split, spreads } => Ok(self.split(split, spreads)),
             Entry::Write { table, first_ref, defs, parts } => {
                 if !self.enter_table(table, first_ref) {
@@ -217,6 +222,7 @@ impl ShardState {
             Entry::AgeStreams(_) if self.level < Level::SECOND => Ok(Applied::Limited),
             Entry::DeleteLines(step) if self.level < step.level() => Ok(Applied::Limited),
             Entry::DeleteLines(step) => Ok(self.delete_lines(position.index, step)),
+            Entry::DeleteTenant(step) => Ok(self.delete_tenant(&step)),
             Entry::AgeStreams(change) => {
                 self.limits.lines.ages.apply(change);
                 self.limit_views();
@@ -226,6 +232,8 @@ impl ShardState {
             Entry::Generator(command) => {
                 if self.level >= Level::SECOND {
                     self.generator.apply(command);
+                    // A shard that closes the tenant later may still ship its counts.
+                    self.generator.forget_closed(self.limits.cutoffs(Signal::Traces));
                 }
                 Ok(Applied::Limited)
             }

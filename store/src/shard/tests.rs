@@ -279,5 +279,6 @@ mod offers;
 mod registers;
 mod sent_again;
 mod split;
+mod tenants;
 mod traces;
 mod versions;

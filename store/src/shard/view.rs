@@ -1,7 +1,8 @@
 //! What a reader sees of a shard: immutable, taken by `Arc`, never through the shard's mailbox.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::Signal;
+use crate::model::tenant::owner_of;
 use crate::rows::RowsView;
 use crate::slots::{Share, SlotRange};
 use crate::tsdb::MetricsView;
@@ -68,6 +69,32 @@ impl ShardView {
             Signal::Traces => &self.traces,
         };
         rows.blocks.iter().filter(|b| b.is_cold()).map(|b| (b.name(), b.tenant_times().collect())).collect()
+    }
+
+    /// Whether a tenant or companion is being deleted.
+    pub fn is_closed(&self, name: &str) -> bool {
+        self.logs.cutoffs.is_closed(name)
+    }
+
+    /// The blocks of a signal that may have a closed tenant.
+    pub fn blocks_of_closed(&self, signal: Signal) -> BTreeSet<&str> {
+        if !self.logs.cutoffs.has_closed() {
+            return BTreeSet::new();
+        }
+        let mut blocks = self.contents(signal);
+        blocks.retain(|_, contents| contents.may_have_any(|name| self.is_closed(name)));
+        blocks.into_keys().collect()
+    }
+
+    /// Whether a head or block may have anything of a tenant or its companions, even if it is hidden. Reads no file.
+    pub fn may_hold(&self, tenant: &str) -> bool {
+        let is_own = |name: &str| owner_of(name) == tenant;
+        // Only the contents tell of lost blocks.
+        let in_blocks = |signal: Signal| self.contents(signal).values().any(|block| block.may_have_any(is_own));
+        let Ok(mut names) = self.metrics.tenants() else { return true };
+        names.extend(self.logs.tenants());
+        names.extend(self.traces.tenants());
+        names.iter().any(|name| is_own(name)) || Signal::ALL.into_iter().any(in_blocks)
     }
 
     /// The view without its cold blocks.

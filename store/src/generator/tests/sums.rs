@@ -1,7 +1,8 @@
 //! Shards of level 3 ship their counts to one shard.
 use super::*;
-use crate::entry::encode_delete;
+use crate::entry::{encode_delete, encode_delete_tenant};
 use crate::index::Matcher;
+use crate::limits::TenantStep;
 
 const LATENCY_COUNT: &str = "traces_spanmetrics_latency_count";
 
@@ -144,4 +145,24 @@ fn a_deletion_of_series_takes_their_labels_out_of_the_state() {
         );
         assert_eq!(shard.collect().sum(CALLS), if stays { 2.0 } else { 1.0 });
     }
+}
+
+#[test]
+fn a_closed_tenant_leaves_sums_and_shipments() {
+    let [mut owner, mut shard] = [(); 2].map(|()| Shard::at(Level::FOURTH, settings(&[])));
+    let close = encode_delete_tenant(&TenantStep { closes: true, id: 1, tenant: "closed".into() });
+    let has_name = |bytes: &[u8]| bytes.windows(6).any(|word| word == b"closed");
+    shard.send_as("closed", &spans(1..4));
+    shard.send(&spans(4..6));
+    let shipped = shard.ship(0);
+    assert!(has_name(&shipped.pieces[0]));
+    owner.add(1, &shipped);
+    owner.apply(&close);
+    owner.add(2, &shipped);
+    shard.apply(&close);
+    let rest = shard.status().shipment;
+    assert!(!has_name(&rest.pieces[0]));
+    owner.add(3, &rest);
+    assert!(!has_name(&owner.state.generator().save().sums));
+    assert_eq!(owner.collect().sum(CALLS), 6.0);
 }

@@ -53,14 +53,15 @@ impl Block {
             for input in inputs {
                 let Some(entry) = input.position(tenant)?.map(|at| &input.footer.sections[at]) else { continue };
                 rows += entry.rows;
-                if entry.max_ns >= cutoff_ns {
+                if entry.max_ns >= cutoff_ns && !cutoffs.is_closed(tenant) {
                     named.extend(input.source(tenant)?.map(|source| (input.name(), source)));
                 }
             }
             let mut judge = Judge::new(removal, tenant, &named);
             let sources = named.iter().map(|(_, source)| source.clone()).collect();
             let (facts, folded) = own.add(tenant, cutoff_ns, sources, &mut judge, &mut |_| progress(0))?;
-            let (deleted, moved) = (judge.deleted, judge.moved);
+            let deleted = if cutoffs.is_closed(tenant) { rows } else { judge.deleted };
+            let moved = judge.moved;
             let expired = rows.saturating_sub(facts + folded + deleted + moved);
             counts.push(CompactedFacts { tenant: tenant.into(), facts, folded, expired, deleted, moved });
         }

@@ -88,7 +88,9 @@ pub fn compact_without(
         let mut rows = 0;
         for block in blocks {
             let Some(entry) = block.footer.sections.iter().find(|s| s.tenant == tenant) else { continue };
-            if entry.max_ns < cutoff_ns {
+            if cutoffs.is_closed(tenant) {
+                facts.deleted += entry.rows;
+            } else if entry.max_ns < cutoff_ns {
                 facts.expired += entry.rows;
             } else {
                 rows += entry.rows;

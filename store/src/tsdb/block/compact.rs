@@ -112,7 +112,9 @@ fn section(
             return Err(io::Error::other(format!("metrics block {} is in quarantine", block.name)));
         }
         let Some((_, entry)) = block.tenants.iter().find(|(name, _)| *name == tenant) else { continue };
-        if entry.facts > 0 && entry.max_ms < cutoff_ms {
+        if limits.cutoffs.is_closed(&tenant) {
+            facts.deleted += entry.facts;
+        } else if entry.facts > 0 && entry.max_ms < cutoff_ms {
             facts.expired += entry.facts;
         } else {
             kept.push((block, entry));
