@@ -192,6 +192,11 @@ fn logs() -> [Vec<Command>; 2] {
         Command::ChangeTier(meta::TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }),
         Command::ChangeWriters(meta::WritersChange::Issue { process: 1, nonce: 2 }),
         Command::StopBackupsTo { to: "/b".into() },
+        Command::ChangeTenantDeletion {
+            id: 7,
+            change: meta::TenantChange::Request { tenant: "gone".into(), made_ms: 2, due_ms: 3 },
+        },
+        Command::ChangeTenantDeletion { id: 7, change: meta::TenantChange::Finish(meta::TenantState::Locked) },
     ];
     [sample(), [first, sample(), last].concat()]
 }

@@ -33,6 +33,7 @@ questions! {
     super::blocks::GiveUp => |node, question| question.answer(&node.context).await?;
     super::jobs::ListJobs => |node, question| question.answer(&node.services.jobs);
     crate::deletion::lease::DeletionChanges => |node, question| question.answer(&node.context).await;
+    crate::deletion::tenants::FollowTenant => |node, question| question.answer(&node.context).await;
 }
 
 fn read<Q: Numbered>(bytes: &[u8]) -> Result<Q, Refusal> {

@@ -193,6 +193,16 @@ worded! {
             "the open delete requests of {whose} may have {bytes_max} bytes; wait until some are processed, or cancel them",
         WipesFull =
             "too many deletions of traces wait for nodes to erase them; start or remove the nodes that are down, and see the logs of the others",
+        TenantDeleted { tenant: String } =
+            "the tenant {tenant:?} is deleted, and its name is locked; see `trine delete tenants`",
+        TenantRemovalBegun { tenant: String } =
+            "the removal of the tenant {tenant:?} has begun, and cannot be cancelled; restore a backup to get its data",
+        TenantNotRemoved { tenant: String } =
+            "the tenant {tenant:?} is not removed yet; wait until `trine delete tenants` shows that",
+        TenantHidesLines { tenant: String } =
+            "the tenant {tenant:?} has open deletions of logs or traces, which would hit new data; try again after their cancel windows",
+        TenantDeletionsFull { open_max: usize, locked_max: usize } =
+            "{open_max} deletions of tenants may be open, and {locked_max} names locked; wait for some, or release names",
         Splitting { shard: u32 } = "shard {shard} is being split; ask again in a moment",
         CannotSteer { id: String } = "operation {id} is a restore, which cannot be paused or cancelled",
         NotRestored = "this cluster was not restored from a backup, so there is nothing to confirm",

@@ -245,6 +245,11 @@ pub enum Command {
     StopBackupsTo {
         to: String,
     },
+    /// Makes, cancels or advances the deletion of a tenant. From level 4 on.
+    ChangeTenantDeletion {
+        id: u64,
+        change: super::TenantChange,
+    },
 }
 
 /// Answer to a command.

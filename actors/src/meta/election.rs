@@ -52,6 +52,10 @@ impl Elections {
         self.0.get(tenant)?.get(cluster)
     }
 
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.0.remove(tenant);
+    }
+
     /// Takes a claim: renews the lease of the elected replica, or elects this one where there is none or its lease has
     /// run out. Who is elected then.
     pub(super) fn claim(&mut self, claim: Claim, level: Level) -> Result<&Elected, Refusal> {

@@ -130,6 +130,7 @@ impl MetaState {
             line_deletes,
             views,
             savings,
+            tenant_deletions,
             // The caller has taken these.
             slots: _,
             restore_allows_missing: _,
@@ -166,6 +167,8 @@ impl MetaState {
         (self.places, self.deletes, self.demotions) = (places, deletes, demotions);
         (self.rules, self.line_deletes, self.views) = (rules, line_deletes, views);
         Arc::make_mut(&mut self.line_deletes).restart_wipes();
+        self.tenant_deletions = tenant_deletions;
+        Arc::make_mut(&mut self.tenant_deletions).restart_removals();
         let mut access_mode = 0;
         if let (Some(own), Some(restored)) = (&mut self.settings, settings) {
             access_mode = restored.rows.get(None, Setting::AccessMode);

@@ -90,6 +90,11 @@ impl StoredGroups {
         self.groups.iter().map(|group| group.bytes()).sum()
     }
 
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.groups.retain(|group| group.tenant != tenant);
+        self.changes += 1;
+    }
+
     /// Stores a group in the place of the one of its name. Repeating it changes nothing.
     fn store(&mut self, group: StoredGroup) -> Result<(), Refusal> {
         let place = self.groups.binary_search_by(|known| known.key().cmp(&group.key()));

@@ -42,6 +42,11 @@ impl SavingsTable {
         self.last_id = self.last_id.max(backup.last_id);
     }
 
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.tenants.remove(tenant);
+        self.changes = self.changes.saturating_add(1);
+    }
+
     /// A drop rule with an end in the future would go on dropping.
     pub(super) fn rewind(&mut self, rewind: &mut Rewind) {
         for rules in self.tenants.values_mut().map(Arc::make_mut) {

@@ -320,6 +320,21 @@ impl SettingsTable {
         Ok(())
     }
 
+    /// Removes the values of a tenant, also from the changes, because a waiting one would bring them back.
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.rows.tenants.remove(tenant);
+        self.changes.retain_mut(|record| {
+            record.change.others.remove(tenant);
+            if record.change.tenant.as_deref() == Some(tenant) {
+                record.change.values.clear();
+                record.before.clear();
+            }
+            record.change.rows().any(|(_, values)| !values.is_empty())
+        });
+        // Nodes and shards notice new settings by this count.
+        self.made += 1;
+    }
+
     /// Takes a waiting change back.
     pub(super) fn undo(&mut self, id: u64) -> Result<(), Refusal> {
         let record = self.changes.iter_mut().find(|record| record.id == id);

@@ -242,6 +242,9 @@ pub struct MetaState {
     /// Keep rules and drop rules.
     #[serde(skip)]
     pub savings: Arc<SavingsTable>,
+    /// From level 4 on.
+    #[serde(skip)]
+    pub tenant_deletions: Arc<super::TenantDeletions>,
 }
 
 impl MetaState {

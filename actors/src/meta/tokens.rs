@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use trine_protocol::tenant::TENANT_DEFAULT;
 use trine_store::model::TENANT_BYTES_MAX;
 
 use super::command::Reply;
@@ -18,6 +19,8 @@ const NAME_BYTES_MAX: usize = 100;
 const VALUES_MAX: usize = 4;
 /// Bits of the scopes that nodes of level 2 know.
 const SECOND_LEVEL_SCOPES: u8 = 0b111;
+/// Bit of the only scope that needs no tenant.
+const ADMIN_SCOPE: u8 = 0b100;
 
 /// A value that clients send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +47,16 @@ pub struct TokenRecord {
 }
 
 impl TokenRecord {
+    /// Whether the token lists a tenant by name. An entry with `*` is a pattern, and stands for other tenants, too.
+    pub(crate) fn names(&self, tenant: &str) -> bool {
+        !tenant.contains('*') && self.tenants.iter().any(|name| name == tenant)
+    }
+
+    /// Whether the token has no use without a tenant.
+    pub(crate) fn ends_with_tenant(&self, tenant: &str) -> bool {
+        self.names(tenant) && self.scopes & ADMIN_SCOPE == 0 && self.tenants.iter().all(|name| name == tenant)
+    }
+
     /// The lowest level at which every node knows the token's scopes.
     pub(crate) fn level(&self) -> Level {
         if self.scopes & !SECOND_LEVEL_SCOPES == 0 { Level::SECOND } else { Level::THIRD }
@@ -146,6 +159,19 @@ impl Tokens {
         token.values.push(value);
         self.changes += 1;
         Ok(())
+    }
+
+    /// Takes a tenant out of all tokens. An empty list covers no tenant.
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.records.retain(|_, token| !token.ends_with_tenant(tenant));
+        for token in self.records.values_mut().filter(|token| token.names(tenant)) {
+            token.tenants.retain(|name| name != tenant);
+            // A token with one entry gives it to requests that name no tenant. These were meant for the deleted one.
+            if tenant == TENANT_DEFAULT && token.tenants.len() == 1 {
+                token.tenants.extend_from_within(..);
+            }
+        }
+        self.changes += 1;
     }
 
     fn revoke(&mut self, name: &str) -> Result<(), Refusal> {

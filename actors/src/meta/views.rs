@@ -46,6 +46,11 @@ impl SavedViews {
         from.map_while(move |((owner, id), view)| (owner == tenant).then_some((id, view)))
     }
 
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.views.retain(|(owner, _), _| owner != tenant);
+        self.changes += 1;
+    }
+
     fn check_room(&self, key: &(String, String), view: &SavedView) -> Result<(), Refusal> {
         let own = || self.of_tenant(&key.0).filter(|(id, _)| **id != key.1).map(|(_, view)| view.bytes());
         if own().count() >= TENANT_VIEWS_MAX || own().sum::<usize>() + view.bytes() > TENANT_BYTES_MAX {

@@ -93,6 +93,11 @@ impl Salvage {
 
     /// The facts count as received by this node.
     async fn write(&self, part: Bytes) -> io::Result<()> {
+        let tenant = trine_store::part::PartRef::decode(&part).map_err(other)?.tenant;
+        // Within the cancel window the write fails, so the replica keeps its files and tries again.
+        if self.context.meta().tenant_deletions.is_final(tenant) {
+            return Ok(());
+        }
         let parts = self.router.divide(&part).map_err(other)?;
         let on_their_way = self.ledger.intake.begin(parts.iter().map(|(_, part)| part));
         let outcomes = self.router.write(parts).await.map_err(other)?;

@@ -39,6 +39,10 @@ pub(super) async fn store(
     let reject = |reason, count| intake.reject(tenant, Signal::Metrics, reason, count);
     scrapes.iter().flat_map(|scrape| &scrape.refused).for_each(|(reason, count)| reject(reason, *count));
     let count: u64 = scrapes.iter().map(Samples::count).sum();
+    if env.context.meta().tenant_deletions.refuses_writes(tenant) {
+        reject("tenant_deleted", count);
+        return 0;
+    }
     until_rules_are_known(&env.context).await;
     let (context, owner) = (env.context.clone(), tenant.clone());
     // The scrapes hold the memory of the parts.

@@ -228,11 +228,14 @@ async fn plan_compactions(
     for signal in Signal::ALL {
         let cutoffs = cutoffs_of(&view, signal);
         let times = tenant_times(&view, signal);
+        let of_closed = view.blocks_of_closed(signal);
         let expiry_of = |entry: &BlockEntry| {
             let times = times.get(&*entry.file).filter(|_| !unusable.contains(&entry.file))?;
             let now = now_ms.saturating_mul(unit_of(signal));
             match expiry(times.iter().map(|(tenant, min, max)| (*tenant, *min, *max)), &cutoffs, now) {
                 shard::Expiry::Wholly => Some(shard::Expiry::Wholly),
+                // A deletion cannot wait until a rewrite is worth its cost.
+                _ if of_closed.contains(entry.file.as_str()) => Some(shard::Expiry::Partly),
                 _ if with_expired_stream.as_ref() == Some(&entry.file) => Some(shard::Expiry::Partly),
                 shard::Expiry::Partly => {
                     let times = without_usage(times);

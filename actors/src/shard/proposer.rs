@@ -21,6 +21,7 @@ use super::actor::Observed;
 use super::cutoffs::cutoffs_of;
 use super::handle::{Answered, Ends, SubmitError, Work};
 use super::reply::EntryReply;
+use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
 use crate::meta::MetaState;
 
@@ -275,6 +276,14 @@ impl Proposer {
         }
         let invalid = |e: trine_store::codec::Error| SubmitError::Invalid { reason: e.to_string() };
         let part = PartRef::decode(part).map_err(invalid)?;
+        // This node's metadata may be behind its shard.
+        if self.meta.borrow().tenant_deletions.refuses_writes(part.tenant)
+            || self.observed.view.load().is_closed(part.tenant)
+        {
+            return Err(SubmitError::Invalid {
+                reason: Refusal::TenantDeleted { tenant: part.tenant.to_owned() }.words(),
+            });
+        }
         let oldest = part.oldest_time().map_err(invalid)?;
         debug_assert!(check_body(part.signal, part.body, part.defs.len()).is_ok());
         // The router cuts the part anew once it knows the split. A line whose place is not settled here yet comes again, too.

@@ -52,7 +52,9 @@ impl<W: Fn(Vec<(u32, Bytes)>) -> F, F: Future<Output = Result<(), WriteError>>> 
         }
         let instance =
             if handle.observed().level() >= Level::THIRD { "cluster".into() } else { format!("shard-{shard}") };
-        let Some(collections) = handle.collections(time_ms).await else { return };
+        let Some(mut collections) = handle.collections(time_ms).await else { return };
+        // One refused part would fail the batch of all tenants.
+        collections.retain(|own| !self.context.meta().tenant_deletions.refuses_writes(&own.tenant));
         let _turn = self.turns.acquire().await;
         if self.store((shard, instance), collections).await {
             self.notes().stored_ms.insert(shard, time_ms);

@@ -55,6 +55,7 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         views,
         has_new_defaults,
         savings,
+        tenant_deletions,
     } = state;
     vec![
         Section { level: Level::SECOND, fields: vec![settings, maintenance, balance, rules, tokens, line_deletes] },
@@ -66,6 +67,7 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         Section { level: Level::THIRD, fields: vec![savings] },
         Section { level: Level::FOURTH, fields: vec![writers, restore_route] },
         Section { level: Level::FOURTH, fields: vec![folders] },
+        Section { level: Level::FOURTH, fields: vec![tenant_deletions] },
     ]
 }
 
