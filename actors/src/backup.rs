@@ -19,6 +19,7 @@ mod files;
 mod forks;
 pub(crate) mod fuzz;
 mod later_requests;
+mod later_tenants;
 mod marker;
 mod node_tails;
 mod objects;

@@ -37,6 +37,7 @@ mod snapshots;
 mod stateful_set;
 mod strangers;
 mod tables;
+mod tenant_deletions;
 mod tier;
 mod upgrade;
 mod watches;
@@ -83,6 +84,7 @@ pub use rules::RuleGroupError;
 use services::Services;
 pub use settings::{SettingsError, TakenChange};
 pub use snapshots::SnapshotError;
+pub use tenant_deletions::TenantError;
 pub use upgrade::{Blocks, UpgradeError, UpgradeNode, UpgradeView};
 
 /// Exit status of a node that the cluster has replaced or removed.

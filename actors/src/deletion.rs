@@ -3,6 +3,7 @@ pub(crate) mod copies;
 pub(crate) mod lease;
 pub(crate) mod line_deletes;
 pub(crate) mod series;
+pub(crate) mod tenants;
 pub(crate) mod wiper;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use crate::jobs::Jobs;
 pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>, log: &Arc<NodeLog>) {
     series::start(jobs, context.clone());
     line_deletes::start(jobs, context.clone());
+    tenants::start(jobs, context);
     wiper::start(jobs, context.clone(), log.clone());
 }
 

@@ -23,6 +23,7 @@ mod rules;
 pub mod scrub;
 pub mod settings;
 pub mod spread;
+pub mod tenant_deletions;
 pub mod tier;
 pub mod upgrade;
 
@@ -53,6 +54,7 @@ pub trait Admin:
     + scrub::ScrubAdmin
     + settings::SettingsAdmin
     + spread::SpreadAdmin
+    + tenant_deletions::TenantDeletionsAdmin
     + upgrade::UpgradeAdmin
     + Send
     + Sync
@@ -81,6 +83,7 @@ fn topics() -> Vec<(&'static str, Routes)> {
         ("scrub", scrub::routes()),
         ("settings", settings::routes()),
         ("spread", spread::routes()),
+        ("tenant_deletions", tenant_deletions::routes()),
         ("upgrade", upgrade::routes()),
     ]
 }

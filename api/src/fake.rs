@@ -366,6 +366,10 @@ impl Usage for Cluster {
 }
 
 impl Health for Cluster {
+    fn is_deleted(&self, _tenant: &str) -> bool {
+        false
+    }
+
     fn ready(&self) -> Result<(), String> {
         self.ready.lock().unwrap().clone()
     }

@@ -297,6 +297,14 @@ impl Api {
         self.health().serving().map_err(|reason| ApiError::NotReady { reason })
     }
 
+    /// Refuses a request for a deleted tenant, also as one of `a|b`. Senders do not retry this status.
+    pub(crate) fn check_not_deleted(&self, tenants: &str) -> Result<(), ApiError> {
+        let Some(tenant) = tenants.split('|').find(|tenant| self.health().is_deleted(tenant)) else { return Ok(()) };
+        Err(ApiError::Forbidden(format!(
+            "the tenant {tenant:?} is deleted, and its name is locked; see `trine delete tenants`"
+        )))
+    }
+
     /// `Err` says why this node does not serve everything yet.
     pub(crate) fn ready(&self) -> Result<(), String> {
         match self.0.access.load().mode {

@@ -1,4 +1,5 @@
-//! `trine delete`: deletes series, log lines or traces, and lists and cancels such requests.
+//! `trine delete`: deletes series, log lines, traces or a tenant, and lists and cancels such requests.
+mod tenant;
 mod text;
 
 use std::io::Read;
@@ -26,7 +27,8 @@ const POLL: Duration = Duration::from_secs(1);
 
 const EXAMPLES: &str = "Examples:
   trine delete traces '{span.user=7}' --dry-run
-  trine delete logs --file query.txt";
+  trine delete logs --file query.txt
+  trine delete tenant team-a --dry-run";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -45,6 +47,14 @@ enum DeleteCommand {
     Logs(Selection),
     /// Delete whole traces, by TraceQL or ids.
     Traces(Selection),
+    /// Delete a tenant with its data, rules, views and settings.
+    Tenant(tenant::TenantFlags),
+    /// List deleted tenants.
+    Tenants {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
     /// List deletions of logs and traces.
     List {
         /// Print JSON.
@@ -95,6 +105,8 @@ pub fn run(flags: &DeleteFlags) -> Result<(), Error> {
         DeleteCommand::Metrics(selection) => delete(&node, "metrics", selection),
         DeleteCommand::Logs(selection) => delete(&node, "logs", selection),
         DeleteCommand::Traces(selection) => delete(&node, "traces", selection),
+        DeleteCommand::Tenant(flags) => tenant::run(&node, flags),
+        DeleteCommand::Tenants { json } => tenant::list(&node, *json),
         DeleteCommand::List { json } => {
             let list: DeletionList = node.ask_new_route("delete", node.get(DELETIONS))?;
             out::document(*json, &list, || text::table(&list.deletions))

@@ -180,6 +180,10 @@ impl Read for ClusterBackend {
 }
 
 impl Health for ClusterBackend {
+    fn is_deleted(&self, tenant: &str) -> bool {
+        self.cluster.meta().tenant_deletions.lock(tenant).is_some()
+    }
+
     fn ready(&self) -> Result<(), String> {
         self.cluster.ready().map_err(|e| chain(&e))
     }

@@ -16,6 +16,7 @@ mod recovery;
 mod scrub;
 mod settings;
 mod spread;
+mod tenant_deletions;
 mod tier;
 mod upgrade;
 
@@ -36,5 +37,6 @@ pub use recovery::*;
 pub use scrub::*;
 pub use settings::*;
 pub use spread::*;
+pub use tenant_deletions::*;
 pub use tier::*;
 pub use upgrade::*;

@@ -17,9 +17,10 @@ use super::dates::time_of;
 use super::directory::Directory;
 use super::error::BackupError;
 use super::later_requests::LaterRequests;
+use super::later_tenants::LaterTenants;
 use super::point::Point;
 use crate::host::level::Level;
-use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, LineDeletes, MetaState, Reply};
+use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState, Reply};
 
 /// Kind of an entry that deletes series: its second byte.
 const DELETE_KIND: u8 = 5;
@@ -148,10 +149,11 @@ impl Point {
         later.retain(|backup| backup.time_ms > self.at_ms && backup.history == self.base.history);
         let copies = self.directory.entries(&self.directory.deletions())?;
         let mut search = Search { point: self, later: &later, copies, series: BTreeMap::new(), warnings: Vec::new() };
-        let lines = search.lines(&tables.line_deletes)?;
+        let (lines, tenants) = search.in_tables(tables)?;
         search.series_in_logs()?;
         search.series_in_gaps()?;
         let mut known = self.repeat_requests(tables, lines, skipped);
+        known.extend(tenants.repeat(tables, skipped));
         // A backfill has deleted results only to write them anew, and the restore does not repeat that half.
         search.series.retain(|id, _| id >> RANDOM_BITS != BACKFILL_ID >> RANDOM_BITS);
         for (id, (time_ms, mut delete)) in search.series {
@@ -239,7 +241,7 @@ impl Search<'_> {
     }
 
     /// The last known state of the requests in the `restored` table and in all later ones, by id.
-    fn lines(&mut self, restored: &LineDeletes) -> Result<BTreeMap<u64, LineDelete>, BackupError> {
+    fn in_tables(&mut self, restored: &MetaState) -> Result<(BTreeMap<u64, LineDelete>, LaterTenants), BackupError> {
         let Point { directory, at_ms, .. } = self.point;
         let times = directory.dated_tables()?;
         // A backup reads the metadata before it gets its time, so the last table before that time may be newer.
@@ -248,16 +250,20 @@ impl Search<'_> {
         let mut exports: Vec<_> = times.map(|(time_ms, named_ms)| (time_ms, directory.tables_at(named_ms))).collect();
         exports.extend(self.later.iter().map(|backup| (backup.time_ms, directory.metadata(&backup.id))));
         exports.sort_unstable();
-        let mut later = LaterRequests::new(restored, *at_ms);
-        let read = |(_, path): &(u64, PathBuf)| Ok(directory.read_export(path).map(|export| export.state.line_deletes));
+        let mut later = LaterRequests::new(&restored.line_deletes, *at_ms);
+        let mut tenants = LaterTenants::new(&restored.tenant_deletions, *at_ms);
+        let read = |(_, path): &(u64, PathBuf)| {
+            Ok(directory.read_export(path).map(|export| (export.state.line_deletes, export.state.tenant_deletions)))
+        };
         for some in exports.chunks(READ_AHEAD) {
             for ((time_ms, _), table) in some.iter().zip(directory.map(some, read)?) {
-                if let Some(table) = self.sound(table)? {
+                if let Some((table, of_tenants)) = self.sound(table)? {
+                    tenants.follow(&of_tenants, *time_ms);
                     later.follow(&table, *time_ms);
                 }
             }
         }
-        Ok(later.requests)
+        Ok((later.requests, tenants))
     }
 
     fn series_in_logs(&mut self) -> Result<(), BackupError> {

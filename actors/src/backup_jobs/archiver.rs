@@ -394,6 +394,7 @@ fn have_changed(before: &MetaState, now: &MetaState) -> bool {
         || before.settings != now.settings
         || before.views.changes != now.views.changes
         || before.savings.changes != now.savings.changes
+        || before.tenant_deletions.changes != now.tenant_deletions.changes
         || before.demotions != now.demotions
         || before.places.spreads != now.places.spreads
 }

@@ -11,6 +11,9 @@ pub trait Health: Send + Sync + 'static {
 
     /// Returns the troubles that keep this node from doing all of its work.
     fn troubles(&self) -> Troubles;
+
+    /// Whether a deletion locks the tenant, so that this node serves none of its requests.
+    fn is_deleted(&self, tenant: &str) -> bool;
 }
 
 /// Troubles that keep a node from doing all of its work.

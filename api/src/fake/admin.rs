@@ -6,9 +6,10 @@ use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten,
     AdminHealing, AdminJobs, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostBlocks, AdminLostShard, AdminNode,
     AdminOperation, AdminOperationState, AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub,
-    AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken,
-    AdminUpgrade, AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest,
-    SettingsRequest, TokenRequest, TokenSecret,
+    AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTenantContents,
+    AdminTenantDeletion, AdminTenantReceipt, AdminTier, AdminToken, AdminUpgrade, AdminVerification, FlushReport,
+    OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TenantDeletionRequest,
+    TokenRequest, TokenSecret,
 };
 use trine_protocol::deletions::{Copies, ListedDeletion};
 use trine_store::index::Matcher;
@@ -31,6 +32,7 @@ use crate::admin::recovery::RecoveryAdmin;
 use crate::admin::scrub::ScrubAdmin;
 use crate::admin::settings::SettingsAdmin;
 use crate::admin::spread::SpreadAdmin;
+use crate::admin::tenant_deletions::TenantDeletionsAdmin;
 use crate::admin::tier::{TierAdmin, TierOrder};
 use crate::admin::upgrade::UpgradeAdmin;
 use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, FoundTraces, NotChanged, WriteError};
@@ -41,6 +43,29 @@ impl Admin for Cluster {}
 impl ExpiryAdmin for Cluster {
     async fn expiry(&self, _order: ExpiryOrder) -> AdminExpiry {
         AdminExpiry::default()
+    }
+}
+
+#[async_trait]
+impl TenantDeletionsAdmin for Cluster {
+    fn tenant_deletions(&self) -> Vec<AdminTenantDeletion> {
+        Vec::new()
+    }
+
+    async fn delete_tenant(
+        &self,
+        request: TenantDeletionRequest,
+        data: AdminTenantContents,
+    ) -> Result<AdminTenantReceipt, NotChanged> {
+        Ok(AdminTenantReceipt { tenant: request.tenant, contents: data, ..AdminTenantReceipt::default() })
+    }
+
+    async fn cancel_tenant_deletion(&self, tenant: &str) -> Result<(), NotChanged> {
+        Err(NotChanged::Unknown(format!("the tenant {tenant} is not locked")))
+    }
+
+    async fn release_tenant(&self, tenant: &str) -> Result<(), NotChanged> {
+        Err(NotChanged::Unknown(format!("the tenant {tenant} is not locked")))
     }
 }
 

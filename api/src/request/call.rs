@@ -334,6 +334,7 @@ async fn accept_query(api: &Api, path: &RawPathParams, request: Request, operati
     let (parts, inner) = request.into_parts();
     api.check_ready()?;
     let tenant = tenants_of(&parts.headers, api.config().require_tenant, operation)?;
+    api.check_not_deleted(&tenant)?;
     let (form_body, mut held) = if form {
         body::read(&parts.headers, inner, limit, api.budget()).await?
     } else {
@@ -356,6 +357,7 @@ async fn accept_body(
     let (parts, inner) = request.into_parts();
     api.check_ready()?;
     let tenant = tenants_of(&parts.headers, api.config().require_tenant, operation)?;
+    api.check_not_deleted(&tenant)?;
     let (body, held) = body::read(&parts.headers, inner, bytes_max, api.budget()).await?;
     api.registry().count_body(body.len());
     let (headers, path) = (parts.headers, pairs(path));

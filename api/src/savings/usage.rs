@@ -72,6 +72,11 @@ pub fn note_rules(api: &Api, tenant: &str, language: group::Language, rules: &[g
     }
 }
 
+/// Drops this node's table of a deleted tenant. Blocks the thread.
+pub fn discard(api: &Api, tenant: &str) {
+    api.notes().discard(tenant);
+}
+
 /// Returns this node's table of a tenant, for a report. Blocks the thread.
 pub fn tell(api: &Api, tenant: &str) -> Vec<u8> {
     observes(api);

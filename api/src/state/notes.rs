@@ -225,6 +225,14 @@ impl Notes {
         }
     }
 
+    /// Drops all reads of a deleted tenant.
+    pub(crate) fn discard(&self, tenant: &str) {
+        self.parse_queue();
+        let mut state = self.lock();
+        let Some(Tenant { table, .. }) = state.tenants.remove(tenant) else { return };
+        state.bytes -= table.bytes;
+    }
+
     /// Takes over a table that an earlier process could not store.
     pub(crate) fn inherit(&self, tenant: &str, sheet: Sheet, now_ms: i64) {
         self.lock().carry(tenant, sheet, now_ms);

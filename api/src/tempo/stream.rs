@@ -49,6 +49,7 @@ impl Querier {
         self.0.check_ready()?;
         let headers = request.metadata().clone().into_headers();
         let tenant: Arc<str> = tenants_of(&headers, self.0.config().require_tenant, operation)?;
+        self.0.check_not_deleted(&tenant)?;
         Ok((request.into_inner(), self.0.query_context(&tenant, None, is_strict(&headers))))
     }
 

@@ -59,7 +59,7 @@ fn cancellation(Receipt { id, tenant, cancel_until_ms, .. }: &Receipt) -> String
     }
 }
 
-fn bounds(Copies { disks_ms, last_copy_ms, outside }: &Copies) -> Vec<String> {
+pub(super) fn bounds(Copies { disks_ms, last_copy_ms, outside }: &Copies) -> Vec<String> {
     let last = match last_copy_ms {
         Some(ms) => format!("  the last copy, backups included, is gone by {}", time(*ms)),
         None => "  backups keep a copy until you remove them, because they do not expire".to_owned(),
@@ -76,7 +76,7 @@ fn bounds(Copies { disks_ms, last_copy_ms, outside }: &Copies) -> Vec<String> {
     lines
 }
 
-fn time(ms: u64) -> String {
+pub(super) fn time(ms: u64) -> String {
     utc(ms.cast_signed(), "%FT%TZ")
 }
 

@@ -17,6 +17,7 @@ mod recovery;
 mod scrub;
 mod settings;
 mod spread;
+mod tenant_deletions;
 mod tier;
 mod upgrade;
 

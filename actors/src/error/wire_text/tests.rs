@@ -128,6 +128,26 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
             R::WipesFull,
             "too many deletions of traces wait for nodes to erase them; start or remove the nodes that are down, and see the logs of the others",
         ),
+        (
+            R::TenantDeleted { tenant: text("t") },
+            r#"the tenant "t" is deleted, and its name is locked; see `trine delete tenants`"#,
+        ),
+        (
+            R::TenantRemovalBegun { tenant: text("t") },
+            r#"the removal of the tenant "t" has begun, and cannot be cancelled; restore a backup to get its data"#,
+        ),
+        (
+            R::TenantNotRemoved { tenant: text("t") },
+            r#"the tenant "t" is not removed yet; wait until `trine delete tenants` shows that"#,
+        ),
+        (
+            R::TenantHidesLines { tenant: text("t") },
+            r#"the tenant "t" has open deletions of logs or traces, which would hit new data; try again after their cancel windows"#,
+        ),
+        (
+            R::TenantDeletionsFull { open_max: 2, locked_max: 9 },
+            "2 deletions of tenants may be open, and 9 names locked; wait for some, or release names",
+        ),
         (R::UnknownLineDelete, "could not find delete request with given id"),
         (R::LineDeleteProcessed, "the delete request is processed, and its lines are gone; it cannot be cancelled"),
         (

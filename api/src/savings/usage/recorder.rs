@@ -132,6 +132,8 @@ async fn store(api: &Api, tenant: String, goes_on: bool) -> bool {
     let outcome = stored::write(api, &tenant, stored::TABLE, &sheet).await;
     match &outcome {
         Ok(_) => api.notes().forget(&tenant, &sheet, api.now_ms()),
+        // No later try could store it either.
+        Err(_) if api.health().is_deleted(&tenant) => api.notes().discard(&tenant),
         Err(error) => debug!(%error, %tenant, "a table of usage is not stored yet"),
     }
     outcome.is_ok()

@@ -256,6 +256,7 @@ impl Route {
             "recovery" => json!({"confirm_cluster": "another"}),
             "settings" => json!({"tenant": now_ms().to_string(), "settings": {"retention.logs": "900d"}}),
             "spread" => json!({"stream": r#"{app="other"}"#, "slots": 2}),
+            "tenant-deletions" => json!({"tenant": "other", "dry_run": true}),
             "tokens" => json!({"name": "x", "scopes": ["admin"]}),
             _ => return None,
         };
