@@ -81,6 +81,9 @@ pub trait UsageNotes: Send + Sync {
 
     /// Returns the notes of a tenant as a document.
     fn tell(&self, tenant: &str) -> Vec<u8>;
+
+    /// Drops the notes of a deleted tenant. Blocks the thread.
+    fn discard(&self, tenant: &str);
 }
 
 /// The context that all services of a node hold.

@@ -214,10 +214,11 @@ impl Ruler {
         loop {
             looks.tick().await;
             let groups = self.context.meta().rules.clone();
+            let changes = (groups.changes(), self.context.meta().tenant_deletions.changes);
             let is_new = configured.has_changed().unwrap_or(false) | differing.look(&self.context.live());
             let was_missing = std::mem::replace(&mut is_missing, self.configuration.is_missing());
-            if is_new || was_missing != is_missing || stored != Some(groups.changes()) {
-                stored = Some(groups.changes());
+            if is_new || was_missing != is_missing || stored != Some(changes) {
+                stored = Some(changes);
                 let loaded = configured.borrow_and_update().clone();
                 if let Some(gossip) = self.context.gossip.get() {
                     let announced = if is_missing { Peer::UNCONFIGURED.to_owned() } else { labels::announced(&loaded) };
@@ -259,6 +260,10 @@ impl Ruler {
         let before = self.wanted.load_full();
         let mut groups = BTreeMap::new();
         let mut add = |key: GroupKey, language: Language, group: Group| {
+            // A deleted tenant gets no data, so its alerts would fire falsely.
+            if self.context.meta().tenant_deletions.lock(&key.tenant).is_some() {
+                return;
+            }
             let known = before.groups.get(&key).filter(|known| known.group == group);
             let plan = || {
                 panics::provoke("plan", group.name.as_bytes());

@@ -235,6 +235,10 @@ pub(crate) async fn plan_restore(
     })
     .await?;
     let (from, backup) = (directory.name(), point.base.id.clone());
+    // The tables of a lower level have no locks, so a deleted tenant would return.
+    if tables.state.tenant_deletions.locks().next().is_some() && level < Level::FOURTH {
+        return Err(BackupError::AboveCluster { backup, level: Level::FOURTH.number(), cluster: level });
+    }
     if (!problems.is_empty() || deletions.has_traces()) && level < Level::THIRD {
         return Err(BackupError::AboveCluster { backup, level: Level::THIRD.number(), cluster: level });
     }

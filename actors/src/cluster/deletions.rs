@@ -121,6 +121,7 @@ impl Cluster {
     pub fn delete_requests(&self, tenant: &str) -> (Vec<LineDelete>, usize) {
         let meta = self.context.meta();
         let own = meta.line_deletes.requests().iter().filter(|request| owner_of(&request.tenant) == tenant);
+        let own = own.filter(|request| !meta.tenant_deletions.is_of_former(tenant, request.made_ms));
         // A request for traces stays open until its repeats end.
         let own = own.filter(|request| !request.is_repeat() || request.signal() == Signal::Logs);
         (own.cloned().collect(), meta.shards.len())

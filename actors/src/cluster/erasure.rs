@@ -33,6 +33,18 @@ impl Cluster {
         let rounds =
             1 + u64::from(meta.savings.of(tenant).is_some_and(|own| own.has_kept) && signal != Signal::Metrics);
         let disks_ms = due_ms.saturating_add(STEPS_MS.saturating_add(self.rewrite_ms(signal)).saturating_mul(rounds));
+        self.erasure_by(disks_ms, Some(signal))
+    }
+
+    /// Returns the bounds of a tenant's deletion whose removal begins at `due_ms`.
+    pub(super) fn tenant_erasure(&self, due_ms: u64) -> Erasure {
+        let rewrites_ms = Signal::ALL.into_iter().map(|signal| self.rewrite_ms(signal));
+        self.erasure_by(rewrites_ms.fold(due_ms.saturating_add(STEPS_MS), u64::saturating_add), None)
+    }
+
+    /// A whole tenant has no `signal`.
+    fn erasure_by(&self, disks_ms: u64, signal: Option<Signal>) -> Erasure {
+        let meta = self.context.meta();
         let live = self.context.live();
         let down = meta.nodes.values().filter(|node| !live.contains_key(&node.id));
         let mut outside = copies_outside(&meta, signal);
@@ -77,25 +89,26 @@ fn last_copy_ms(meta: &MetaState, disks_ms: u64) -> Option<u64> {
     Some(waits_ms.into_iter().fold(disks_ms, u64::saturating_add))
 }
 
-fn copies_outside(meta: &MetaState, signal: Signal) -> Vec<String> {
-    let of_signal = match signal {
+fn copies_outside(meta: &MetaState, signal: Option<Signal>) -> Vec<String> {
+    let of_signal = signal.map(|signal| match signal {
         Signal::Traces => "the log lines of the traces, which need `trine delete logs`",
         Signal::Logs | Signal::Metrics => {
             "the write-ahead log, until later writes overwrite it or a deletion of traces erases it"
         }
-    };
-    let mut outside = vec![of_signal.to_owned(), "snapshots and quarantined files, until they expire".to_owned()];
+    });
+    let mut outside = Vec::from_iter(of_signal.map(str::to_owned));
+    outside.push("snapshots and quarantined files, until they expire".to_owned());
     outside.push("queries that have quoted the data, in nodes' logs of level debug or from before 0.4.0".to_owned());
     outside.push("rules, saved views and notes of usage that quote the data".to_owned());
-    if meta.level < Level::FOURTH && signal != Signal::Metrics {
-        let missed = if signal == Signal::Logs {
+    if meta.level < Level::FOURTH && signal != Some(Signal::Metrics) {
+        let missed = if signal == Some(Signal::Logs) {
             "lines that a node keeps just as it fails"
         } else {
             "hidden or expired traces on nodes of 0.3.0"
         };
         outside.push(format!("{missed}; repeat the deletion once the upgrade is finalised"));
     }
-    if meta.is_unconfirmed() && signal != Signal::Metrics {
+    if meta.is_unconfirmed() && signal != Some(Signal::Metrics) {
         outside.push("all copies, until `trine backup confirm`; a restored cluster only hides the data".to_owned());
     }
     outside.extend(meta.lasting_backups());

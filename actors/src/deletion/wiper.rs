@@ -1,4 +1,4 @@
-//! Erases this node's other copies of deleted traces, and reports that to the metadata (ADR 0053).
+//! Erases this node's other copies of deleted traces and tenants, and reports that to the metadata (ADR 0053).
 //!
 //! It keeps nothing on disk: after a restart it begins again. It drops no entry of a log, and leaves that to seals.
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use crate::host::disk::SNAPSHOTS_DIR;
 use crate::host::healing::{Kind, QUARANTINE_DIR, Record};
 use crate::host::level::Level;
 use crate::jobs::{Backoff, Failure, InRestore, Job, JobSpec, Jobs, Next, Owner};
-use crate::meta::{self, Command, LineDeleteChange, LineDeleteState};
+use crate::meta::{self, Command, LineDeleteChange, LineDeleteState, TenantChange};
 use crate::reconciler::salvage;
 use crate::rpc::proto;
 use crate::shard::{ShardHandle, WorkError, directory, is_file_of};
@@ -203,11 +203,21 @@ async fn remove_strays(context: &NodeContext, held: (u32, u64), requests: &[u64]
     }
     let manifest = handle.observed().manifest.load_full();
     let is_rewritten = requests.iter().all(|id| manifest.limits.lines.tombstones.get(*id).is_none());
-    if is_rewritten && handle.remove_strays(Signal::Traces).await? {
-        Ok(())
-    } else {
-        Err(Hindrance::Busy(handle.shard))
+    let meta = context.meta();
+    let has_tenant =
+        requests.iter().filter_map(|id| meta.tenant_deletions.get(*id)).any(|one| handle.view().may_hold(&one.tenant));
+    for signal in signals_of(context, requests) {
+        if !is_rewritten || has_tenant || !handle.remove_strays(*signal).await? {
+            return Err(Hindrance::Busy(handle.shard));
+        }
     }
+    Ok(())
+}
+
+/// The signals whose files may have the data of some requests.
+fn signals_of(context: &NodeContext, requests: &[u64]) -> &'static [Signal] {
+    let has_tenant = requests.iter().any(|id| context.meta().tenant_deletions.get(*id).is_some());
+    if has_tenant { &Signal::ALL } else { &[Signal::Traces] }
 }
 
 async fn clear_cache(context: &NodeContext) -> io::Result<()> {
@@ -218,15 +228,31 @@ async fn clear_cache(context: &NodeContext) -> io::Result<()> {
 /// Reports a wipe, unless some directory from before it is left.
 async fn report(context: &NodeContext, id: u64, newest: u64, wiped_ms: u64) -> Result<(), Hindrance> {
     let (data_dir, held, damage) = (context.config.data_dir.clone(), replicas(context), context.healing.records());
-    let search = tokio::task::spawn_blocking(move || leftovers(&data_dir, &held, &damage, wiped_ms));
+    let signals = signals_of(context, &[id]);
+    let search = tokio::task::spawn_blocking(move || leftovers(&data_dir, &held, &damage, signals, wiped_ms));
     let mut found = search.await.map_err(io::Error::other)??;
     if let Some(path) = found.pop() {
         return Err(Hindrance::Kept(path));
+    }
+    let tenant = context.meta().tenant_deletions.get(id).map(|deletion| deletion.tenant.clone());
+    if let Some(tenant) = tenant {
+        return report_tenant(context, id, tenant, newest).await;
     }
     delete_late_copies(context, id).await?;
     let to = LineDeleteState::Wiping { wiped: [(context.node_id(), newest)].into() };
     context.meta_command(&Command::ChangeLineDeletes(LineDeleteChange::Advance { id, to })).await?;
     info!(id, "erased the traces of a delete request from this node");
+    Ok(())
+}
+
+async fn report_tenant(context: &NodeContext, id: u64, tenant: String, newest_replica: u64) -> Result<(), Hindrance> {
+    // These notes would otherwise be stored for the next tenant of the name.
+    if let Some(notes) = context.notes.get().cloned() {
+        tokio::task::spawn_blocking(move || notes.discard(&tenant)).await.map_err(io::Error::other)?;
+    }
+    let change = TenantChange::Wiped { node: context.node_id(), newest_replica };
+    context.meta_command(&Command::ChangeTenantDeletion { id, change }).await?;
+    info!(id, "erased a deleted tenant from this node");
     Ok(())
 }
 
@@ -265,7 +291,13 @@ async fn delete_late_copies(context: &NodeContext, id: u64) -> Result<(), Hindra
 }
 
 /// Lists the directories that may still have the traces. Their owners remove them, because they may have the only copy of other data.
-fn leftovers(data_dir: &Path, held: &[(u32, u64)], damage: &[Record], wiped_ms: u64) -> io::Result<Vec<PathBuf>> {
+fn leftovers(
+    data_dir: &Path,
+    held: &[(u32, u64)],
+    damage: &[Record],
+    signals: &[Signal],
+    wiped_ms: u64,
+) -> io::Result<Vec<PathBuf>> {
     let own: BTreeSet<PathBuf> = held.iter().map(|(shard, replica)| directory(data_dir, *shard, *replica)).collect();
     let mut found = folders(&data_dir.join("shards"))?;
     found.retain(|dir| !own.contains(dir));
@@ -279,8 +311,9 @@ fn leftovers(data_dir: &Path, held: &[(u32, u64)], damage: &[Record], wiped_ms: 
         }
     }
     let kept = damage.iter().filter(|record| !record.kept.is_empty() && record.time_ms <= wiped_ms);
-    let with_spans = kept.filter(|record| record.kind != Kind::Block || is_file_of(Signal::Traces, &record.what));
-    found.extend(with_spans.map(|record| data_dir.join(QUARANTINE_DIR).join(&record.kept)).filter(|dir| dir.exists()));
+    let with_data = kept
+        .filter(|record| record.kind != Kind::Block || signals.iter().any(|signal| is_file_of(*signal, &record.what)));
+    found.extend(with_data.map(|record| data_dir.join(QUARANTINE_DIR).join(&record.kept)).filter(|dir| dir.exists()));
     Ok(found)
 }
 
@@ -316,7 +349,7 @@ mod tests {
             let id = healing.found(Found { kind: Kind::Block, shard: Some(0), what, reason: Reason::Checksum, detail });
             healing.quarantine(id, &dir.join(file)).unwrap();
         }
-        let left_by = |wiped_ms| leftovers(dir, &[(0, 4)], &healing.records(), wiped_ms).unwrap();
+        let left_by = |wiped_ms| leftovers(dir, &[(0, 4)], &healing.records(), &[Signal::Traces], wiped_ms).unwrap();
         assert_eq!(left_by(2 * unix_ms()), expected);
         assert_eq!(left_by(0), expected[..2]);
     }

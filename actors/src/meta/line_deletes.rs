@@ -305,10 +305,11 @@ impl MetaState {
         wiped.get(&node).is_none_or(|newest| *newest < self.newest_replica(node))
     }
 
-    /// The ids of the requests that wait for a node.
+    /// The ids of the requests and the deletions of tenants that wait for a node.
     pub(crate) fn wipes_of(&self, node: u64) -> Vec<u64> {
         let requests = self.line_deletes.requests.iter();
-        requests.filter(|request| self.awaits_wipe(request, node)).map(|request| request.id).collect()
+        let tenants = self.tenant_deletions.locks().filter(|one| self.awaits_tenant_wipe(one, node)).map(|one| one.id);
+        requests.filter(|request| self.awaits_wipe(request, node)).map(|request| request.id).chain(tenants).collect()
     }
 
     /// Answers the number of changes, which tells a node whether it has applied this one.

@@ -22,6 +22,10 @@ impl UsageNotes for Notes {
     fn tell(&self, tenant: &str) -> Vec<u8> {
         usage::tell(&self.0, tenant)
     }
+
+    fn discard(&self, tenant: &str) {
+        usage::discard(&self.0, tenant);
+    }
 }
 
 #[async_trait]
