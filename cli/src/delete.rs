@@ -91,7 +91,7 @@ struct Selection {
     /// Allow large amounts.
     #[arg(long)]
     force: bool,
-    /// Also erase expired data if nothing else matches.
+    /// Also delete expired data, even if nothing else matches.
     #[arg(long)]
     expired: bool,
     /// Print the receipt as JSON.
@@ -163,7 +163,8 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
         }
     }
     if !has_deleted && !new.dry_run {
-        let advice = "check the query, the times and --tenant, or see `trine delete list`; expired lines and spans need --expired";
+        let advice =
+            "check the query, the times and --tenant, or see `trine delete list`; expired data needs --expired";
         return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}")));
     }
     Ok(())

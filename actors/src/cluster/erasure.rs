@@ -99,7 +99,9 @@ fn copies_outside(meta: &MetaState, signal: Option<Signal>) -> Vec<String> {
     let mut outside = Vec::from_iter(of_signal.map(str::to_owned));
     outside.push("snapshots and quarantined files, until they expire".to_owned());
     outside.push("queries that have quoted the data, in nodes' logs of level debug or from before 0.4.0".to_owned());
-    outside.push("rules, saved views and notes of usage that quote the data".to_owned());
+    if signal.is_some() {
+        outside.push("rules, saved views and notes of usage that quote the data".to_owned());
+    }
     if meta.level < Level::FOURTH && signal != Some(Signal::Metrics) {
         let missed = if signal == Some(Signal::Logs) {
             "lines that a node keeps just as it fails"

@@ -331,7 +331,7 @@ impl SettingsTable {
             }
             record.change.rows().any(|(_, values)| !values.is_empty())
         });
-        // Nodes and shards notice new settings by this count.
+        // The generator notices new settings by this count.
         self.made += 1;
     }
 
