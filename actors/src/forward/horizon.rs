@@ -51,7 +51,9 @@ impl Forwarder {
     pub(super) fn now_ms(&self) -> Option<i64> {
         let (clocks, nodes_count) = (&self.context.clocks, self.context.meta().nodes_in_use());
         // Forwarding deletes nothing, so it goes on after a long stop without a confirmation.
-        let now_ms = if clocks.is_disproved() { clocks.median_ms(nodes_count) } else { clocks.wall_ms(nodes_count) };
+        // At other times the wall clocks are unfit: after a correction of all, a node remembers the others' wrong ones.
+        let is_unproven = clocks.jump_ms() > 0 && !clocks.is_disproved();
+        let now_ms = if is_unproven { clocks.wall_ms(nodes_count) } else { clocks.median_ms(nodes_count) };
         now_ms.map(|now_ms| now_ms as i64)
     }
 
