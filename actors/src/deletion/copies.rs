@@ -64,7 +64,8 @@ pub(crate) struct CopyGuard {
 
 impl CopyGuard {
     pub(crate) fn new(context: &NodeContext, tenant: &str) -> Self {
-        Self::at(&context.meta(), tenant, context.clocks.trusted_ms())
+        let guard = Self::at(&context.meta(), tenant, context.clocks.trusted_ms());
+        if has_bug(context, "no-copy-guard") { Self { cancellable: Vec::new(), ..guard } } else { guard }
     }
 
     fn at(meta: &MetaState, tenant: &str, now_ms: u64) -> Self {

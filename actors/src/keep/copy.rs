@@ -277,12 +277,18 @@ impl<'a> Job<'a> {
         if parts.is_empty() {
             return self.guard.check(context).map_err(passing);
         }
+        #[cfg(debug_assertions)]
+        let bugs = context.virtual_host.as_ref().map(|host| host.bugs()).unwrap_or_default();
         let mut tries = 1;
         loop {
             let write = async {
+                #[cfg(debug_assertions)]
+                bugs.pass("copy-write").await;
                 let on_their_way = ledger.intake.begin(parts.iter().map(|(_, part)| part));
                 let outcomes = router.write(parts.clone()).await?;
                 on_their_way.acknowledge(&outcomes);
+                #[cfg(debug_assertions)]
+                bugs.pass("copy-written").await;
                 Ok::<_, WriteError>(outcomes)
             };
             let written = self.guard.write(context, write).await.map_err(passing)?;

@@ -50,12 +50,12 @@ mod bugs {
 
     #[test]
     fn a_removal_that_forgets_a_new_shard_is_caught() {
-        is_caught("removal-forgets-child", "split-in-removal", Wrong::FalseDone);
+        is_caught("early-processed", "split-in-removal", Wrong::FalseDone);
     }
 
     #[test]
     fn a_copy_without_its_guard_is_caught() {
-        is_caught("copy-without-guard", "hidden-copy", Wrong::Missing);
+        is_caught("no-copy-guard", "hidden-copy", Wrong::Missing);
     }
 
     #[test]

@@ -158,7 +158,7 @@ impl World {
             result.map_err(|reason| format!("node-{}: {reason}", node + 1))
         };
         let look = async || {
-            let result = (0..self.stage.configs.len()).try_for_each(&passes);
+            let result = (0..self.stage.configs.len()).try_for_each(passes);
             if result.is_err() {
                 sleep(PAUSE / 2).await;
             }

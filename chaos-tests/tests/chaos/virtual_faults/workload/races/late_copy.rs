@@ -30,7 +30,7 @@ pub(crate) async fn play(world: &World, client: &Client) -> Option<()> {
     holds.hold(WRITTEN);
     world.tell(&format!("{tenant}: node-{} keeps the trace {number}, and its write is delayed", writer + 1));
     client.model.borrow_mut().allow((Place::Kept(Signal::Logs), number));
-    // The copy only ends if it fails before its write.
+    // The first try may meet an election. The loop ends with its node.
     let copy = move |node: Cluster| async move {
         loop {
             let ctx = QueryContext { tenant: tenant.into(), ..query_context(4 * DELAY) };
