@@ -48,7 +48,7 @@ pub(crate) fn routes() -> Router<Api> {
         ("baseline_end" = Option<String>, Query, description = "End of another baseline."),
         ("plots" = Option<bool>, Query, description = "`false` leaves the plots out.")
     ),
-    responses((status = 200, body = Object), (status = 400, description = "a parameter is not valid"))
+    responses((status = 200, body = Explanation), (status = 400, description = "a parameter is not valid"))
 )]
 async fn route(call: Call) -> Outcome {
     let (explanation, completeness) = answer(&call).await?;

@@ -38,7 +38,7 @@ pub(super) fn tenant_routes() -> Router<Api> {
     params(BacktestParams),
     request_body(content = String, content_type = "application/yaml", description = "a rule file"),
     responses(
-        (status = 200, content_type = "application/x-ndjson", body = String),
+        (status = 200, content_type = "application/x-ndjson", body = BacktestEvent),
         (status = 400, description = "a parameter or the rule file is not valid"),
         (status = 503, description = "the node evaluates enough backtests already")
     )
@@ -95,7 +95,7 @@ struct BacktestParams {
     params(BacktestParams),
     request_body(content = String, content_type = "application/yaml", description = "a rule file"),
     responses(
-        (status = 200, content_type = "application/x-ndjson", body = String),
+        (status = 200, content_type = "application/x-ndjson", body = BacktestEvent),
         (status = 400, description = "a parameter or the rule file is not valid"),
         (status = 503, description = "the node evaluates enough backtests already")
     )

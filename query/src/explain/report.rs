@@ -1,8 +1,9 @@
 //! The answer of Explain. Its texts quote stored values, so a client must show them as text.
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Differences between a time range and its baseline. Times are in Unix ms.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Explanation {
     pub start_ms: i64,
     pub end_ms: i64,
@@ -20,7 +21,7 @@ pub struct Explanation {
     pub unfinished: Vec<Unfinished>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Signal {
     Spans,
@@ -39,7 +40,7 @@ impl Signal {
 }
 
 /// One way to look for differences.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Probe {
     Attributes,
@@ -64,7 +65,7 @@ impl Probe {
 }
 
 /// One difference. It need not be the cause.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Finding {
     pub signal: Signal,
     pub probe: Probe,
@@ -79,17 +80,19 @@ pub struct Finding {
     pub counts: Vec<Figure>,
     /// The finding over time. Only the first findings have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub plot: Option<Plot>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[schema(as = FindingLabel)]
 pub struct Label {
     pub name: String,
     pub value: String,
 }
 
 /// A query in the language of the finding's signal, and its time range.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Query {
     pub query: String,
     pub start_ms: i64,
@@ -99,7 +102,7 @@ pub struct Query {
 /// A number of a finding, with the instant query that returns it. An empty result means 0.
 ///
 /// PromQL and LogQL are evaluated at `end_ms`. TraceQL metrics take both times.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Figure {
     pub name: String,
     pub value: f64,
@@ -108,7 +111,7 @@ pub struct Figure {
 }
 
 /// Values at `start_ms`, `start_ms + step_ms` and so on.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Plot {
     /// Such as "lines per step".
     pub title: String,
@@ -117,7 +120,7 @@ pub struct Plot {
     pub values: Vec<Option<f64>>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Unfinished {
     pub probe: Probe,
     pub reason: String,

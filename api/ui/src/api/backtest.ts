@@ -1,26 +1,17 @@
 // Evaluation of one rule over the page's range.
 import { type Ask, sendForText } from '../core/http';
+import type { Report, RuleReport } from './documents';
 import type { StoredGroup } from './ruler';
 import type { Signal } from './rules';
 
-/** One alert from its start to its end. */
-export interface Episode {
-  labels: [name: string, value: string][];
-  /** Null if the alert was only pending. */
-  fired_ms: number | null;
-  ended_ms: number | null;
-}
+export type { Episode } from './documents';
 
-export interface Backtest {
+export interface Backtest extends RuleReport {
   endMs: number;
-  failures: number;
-  /** Error of the first failed evaluation. */
-  error: string | null;
-  episodes: Episode[];
 }
 
 interface LastLine {
-  report?: { groups: { rules: Omit<Backtest, 'endMs'>[] }[] };
+  report?: Report;
   error?: string;
 }
 

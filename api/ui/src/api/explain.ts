@@ -2,41 +2,11 @@
 import { type Ask, get } from '../core/http';
 import type { Range } from '../core/range';
 import type { Subject } from '../model/subject';
+import type { Explanation as Answer } from './documents';
 
-export type Signal = 'spans' | 'logs' | 'metrics';
+export type { Finding, Plot, Query, Signal } from './documents';
 
-export interface Query {
-  query: string;
-  start_ms: number;
-  end_ms: number;
-}
-
-export interface Plot {
-  title: string;
-  start_ms: number;
-  step_ms: number;
-  values: (number | null)[];
-}
-
-export interface Finding {
-  signal: Signal;
-  text: string;
-  labels: { name: string; value: string }[];
-  show: Query;
-  counts: (Query & { name: string; value: number })[];
-  plot?: Plot;
-}
-
-export interface Explanation {
-  start_ms: number;
-  end_ms: number;
-  baseline_start_ms: number;
-  baseline_end_ms: number;
-  services: string[];
-  signals: Signal[];
-  findings: Finding[];
-  left_out: number;
-  unfinished: { probe: string; reason: string }[];
+export interface Explanation extends Answer {
   /** Whether all probes have finished on all shards. */
   isComplete: boolean;
 }
@@ -52,6 +22,6 @@ export async function explain(ask: Ask, subject: Subject, range?: Range, baselin
     ask.note?.(notes);
   };
   const params = { ...subject, ...times('', range), ...times('baseline_', baseline) };
-  const answer = await get<Omit<Explanation, 'isComplete'>>({ ...ask, note }, 'trine/v1/explain', params);
+  const answer = await get<Answer>({ ...ask, note }, 'trine/v1/explain', params);
   return { ...answer, isComplete: hasAllShards && answer.unfinished.length === 0 };
 }

@@ -1,6 +1,7 @@
 //! What became of rules over a time.
 use serde::{Deserialize, Serialize};
 use trine_store::model::Labels;
+use utoipa::ToSchema;
 
 use super::query::Failed;
 use crate::rules::alerts::{ActiveAlert, Alerts};
@@ -8,41 +9,44 @@ use crate::rules::evaluate::{GroupState, PlannedGroup};
 use crate::rules::group::Kind;
 
 /// What became of all groups.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 pub struct Report {
     pub start_ms: i64,
     pub end_ms: i64,
     pub groups: Vec<GroupReport>,
 }
 
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 pub struct GroupReport {
     pub name: String,
     pub rules: Vec<RuleReport>,
 }
 
 /// What became of one rule.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 pub struct RuleReport {
     pub name: String,
     pub is_alert: bool,
     /// Times at which the rule had no result.
     pub failures: u64,
     /// The first error.
+    #[schema(required)]
     pub error: Option<String>,
     /// By time.
     pub episodes: Vec<Episode>,
 }
 
 /// One alert from its beginning to its end. All times are Unix ms.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 pub struct Episode {
     pub labels: Vec<(String, String)>,
     /// Evaluation since which the expression held.
     pub active_ms: i64,
     /// Evaluation at which the alert fired; `None` if it only pended.
+    #[schema(required)]
     pub fired_ms: Option<i64>,
     /// Evaluation at which it had ended; `None` if it goes on.
+    #[schema(required)]
     pub ended_ms: Option<i64>,
 }
 
