@@ -1,4 +1,5 @@
 //! Documents of `/trine/v1/deletions`. Times are in Unix ms.
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,14 @@ pub struct NewDeletion {
     pub expired: bool,
 }
 
+/// The part of a request that names its lines or traces, without the time range.
+#[derive(Clone, Copy)]
+pub enum Selection<'a> {
+    LogQl(&'a str),
+    TraceQl(&'a str),
+    TraceIds(&'a BTreeSet<[u8; 16]>),
+}
+
 /// The data that a request has deleted, or that a dry run would delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Receipt {
@@ -46,6 +55,9 @@ pub struct Receipt {
     pub trace_ids: Vec<String>,
     /// Ids of the request that have no span. Only a request with `expired` covers them.
     pub unknown_trace_ids: Vec<String>,
+    /// Open requests with the same query or ids, if nothing matches. The data that they hide is not counted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub same_requests: Vec<String>,
     /// Null if the deletion cannot be cancelled.
     #[schema(required)]
     pub cancel_until_ms: Option<u64>,

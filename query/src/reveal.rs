@@ -16,7 +16,7 @@ use crate::scatter::{Item, QueryContext, Scatter};
 /// Shows the data that open deletions and `logs.retention_stream` hide.
 #[derive(Clone, PartialEq, Message)]
 pub struct Reveal {
-    /// Ids of the deletions of traces that go on hiding.
+    /// Ids of the deletions that go on hiding.
     #[prost(fixed64, repeated, tag = "1")]
     pub obeyed: Vec<u64>,
     /// Whether to show the expired spans that are still stored, too.
@@ -36,14 +36,20 @@ impl Reveal {
         Arc::new(Revealing { behind, field: Carried { reveal: Some(self) }.encode_to_vec() })
     }
 
-    fn apply(&self, view: &ShardView) -> Arc<ShardView> {
+    fn obeyed_among(&self, all: &LineTombstones) -> LineTombstones {
         let mut obeyed = LineTombstones::default();
-        for tombstone in view.traces.hidden.tombstones.iter().filter(|one| self.obeyed.contains(&one.delete.id)) {
+        for tombstone in all.iter().filter(|one| self.obeyed.contains(&one.delete.id)) {
             obeyed.put(tombstone.clone());
         }
+        obeyed
+    }
+
+    fn apply(&self, view: &ShardView) -> Arc<ShardView> {
         let mut view = view.clone();
-        view.logs.hidden = HiddenLines::default();
-        view.traces.hide_traces(&obeyed);
+        let tombstones = self.obeyed_among(&view.logs.hidden.tombstones);
+        view.logs.hidden = HiddenLines { tombstones, ..HiddenLines::default() };
+        let tombstones = self.obeyed_among(&view.traces.hidden.tombstones);
+        view.traces.hide_traces(&tombstones);
         if self.expired_spans {
             view.traces.cutoffs = Arc::default();
         }

@@ -1,6 +1,7 @@
 //! Deletion of series, log lines and traces, for the surfaces.
 use std::collections::BTreeSet;
 
+use trine_protocol::deletions::Selection;
 use trine_store::limits::{DeleteSeries, DeleteTraces};
 use trine_store::model::Signal;
 use trine_store::model::tenant::owner_of;
@@ -40,6 +41,18 @@ impl FoundTraces {
 
 fn salted_hash(id: u64, query: &str) -> String {
     blake3::hash(format!("{id:016x}{query}").as_bytes()).to_string()
+}
+
+fn has_selection(request: &LineDelete, selection: Selection<'_>) -> bool {
+    match (selection, request.traces()) {
+        (Selection::LogQl(query), None) => request.query == query,
+        (Selection::TraceQl(query), Some(traces)) => traces.query_hash == Some(salted_hash(request.id, query)),
+        // A request lacks the ids that it has not found.
+        (Selection::TraceIds(ids), Some(traces)) => {
+            traces.query_hash.is_none() && !traces.ids.is_empty() && traces.ids.is_subset(ids)
+        }
+        _ => false,
+    }
 }
 
 /// Failure to delete log lines or traces, or to cancel that.
@@ -134,17 +147,11 @@ impl Cluster {
         (requests, shards_count)
     }
 
-    /// The ids of a tenant's open requests that a query has filled with traces.
-    pub fn full_parts(&self, tenant: &str, query: &str) -> Vec<u64> {
-        let is_part = |request: &&LineDelete| {
-            request.tenant == tenant
-                && !matches!(request.state, LineDeleteState::Cancelled | LineDeleteState::Processed)
-                && request.traces().is_some_and(|traces| {
-                    traces.ids.len() == DeleteTraces::IDS_MAX
-                        && traces.query_hash == Some(salted_hash(request.id, query))
-                })
-        };
-        self.context.meta().line_deletes.requests().iter().filter(is_part).map(|request| request.id).collect()
+    /// The ids of a tenant's requests with this selection, but for cancelled ones.
+    pub fn same_requests(&self, tenant: &str, selection: Selection<'_>) -> Vec<u64> {
+        let (mut requests, _) = self.delete_requests(tenant);
+        requests.retain(|request| request.state != LineDeleteState::Cancelled && has_selection(request, selection));
+        requests.iter().map(|request| request.id).collect()
     }
 
     async fn time_of_change(&self) -> Result<u64, LineDeleteError> {

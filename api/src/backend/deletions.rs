@@ -2,7 +2,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use trine_protocol::deletions::{Copies, ListedDeletion};
+use trine_protocol::deletions::{Copies, ListedDeletion, Selection};
 use trine_store::index::Matcher;
 use trine_store::model::Signal;
 
@@ -29,8 +29,9 @@ pub trait Deletions: Send + Sync + 'static {
     /// Returns the tenant's requests to delete log lines or traces, oldest first.
     fn requests(&self, tenant: &str) -> Vec<ListedDeletion>;
 
-    /// Returns the ids of the tenant's open requests that this query has filled with traces.
-    fn full_parts(&self, tenant: &str, query: &str) -> Vec<u64>;
+    /// Returns the ids of the tenant's requests with this selection, but for cancelled ones. Finished requests are among
+    /// them, because a replica that is behind still hides their data.
+    fn same_requests(&self, tenant: &str, selection: Selection<'_>) -> Vec<u64>;
 
     /// Returns the end of a request's cancel window in Unix ms, and the copies of its data. Without an id, the answer is
     /// for a request that is made now.

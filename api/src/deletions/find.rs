@@ -1,16 +1,18 @@
 //! Checks a deletion, and counts the data that it matches. Every shard must answer.
 //!
 //! The search includes hidden data, because a cancellation or a longer retention would bring it back.
+//! Only requests with the same selection go on hiding, because scripts repeat a deletion until nothing matches.
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use trine_protocol::deletions::{Amount, NewDeletion, Receipt, id_text};
+use trine_protocol::deletions::{Amount, NewDeletion, Receipt, Selection, id_of};
 use trine_query::fragment::filter::refuse_in;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::local::check_deletion;
 use trine_query::logql::{self, Direction, LogInstant, LogValue};
 use trine_query::promql;
 use trine_query::reveal::Reveal;
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::traceql::refuse_filters;
 use trine_store::index::Matcher;
 use trine_store::model::Signal;
@@ -81,7 +83,20 @@ pub(super) async fn find(call: &Call, new: &NewDeletion) -> Result<Found, ApiErr
     found.receipt.signal = new.signal.clone();
     found.receipt.tenant = call.tenant.to_string();
     found.receipt.dry_run = new.dry_run;
+    if !found.receipt.is_empty() {
+        found.receipt.same_requests.clear();
+    }
     Ok(found)
+}
+
+/// Names those of some requests that a cancellation can still end.
+fn open_among(call: &Call, ids: &[u64]) -> Vec<String> {
+    let mut requests = call.api.deletions().requests(&call.tenant);
+    requests.retain(|request| {
+        matches!(request.state.as_str(), "hiding" | "hidden" | "removing")
+            && id_of(&request.id).is_some_and(|id| ids.contains(&id))
+    });
+    requests.into_iter().map(|request| request.id).collect()
 }
 
 fn query_of(new: &NewDeletion) -> Result<&str, ApiError> {
@@ -136,17 +151,19 @@ async fn lines(call: &Call, [own, kept]: Both<'_>, new: &NewDeletion) -> Result<
     let count =
         format!("sum(count_over_time({log} | drop __error__, __error_details__ [{}ms]))", end_ms - start_ms + 1);
     let count = LogInstant { query: count, time_ns: range_ns.1, limit: 1, direction: Direction::Backward };
-    let (lines, kept_copies) = (sum(call, own, &count).await?, sum(call, kept, &count).await?);
+    let obeyed = call.api.deletions().same_requests(&call.tenant, Selection::LogQl(&query));
+    let same_requests = open_among(call, &obeyed);
+    let scatter = Reveal { obeyed, expired_spans: false }.scatter(call.scatter());
+    let (lines, kept_copies) = (sum(&scatter, own, &count).await?, sum(&scatter, kept, &count).await?);
     let amount = Amount { lines: Some(lines), ..Amount::default() };
     let needs_force = lines.max(kept_copies) > LINES_UNFORCED_MAX;
-    let receipt = Receipt { amount, kept_copies, needs_force, ..Receipt::default() };
+    let receipt = Receipt { amount, kept_copies, needs_force, same_requests, ..Receipt::default() };
     Ok(Found { target: Target::Lines { query, range_ns }, receipt, exceptions: Vec::new() })
 }
 
-async fn sum(call: &Call, ctx: Option<&QueryContext>, count: &LogInstant) -> Result<u64, ApiError> {
+async fn sum(scatter: &Arc<dyn Scatter>, ctx: Option<&QueryContext>, count: &LogInstant) -> Result<u64, ApiError> {
     let Some(ctx) = ctx else { return Ok(0) };
-    let scatter = Reveal::default().scatter(call.scatter());
-    let LogValue::Vector(sums) = logql::instant(&scatter, ctx, count).await?.value else {
+    let LogValue::Vector(sums) = logql::instant(scatter, ctx, count).await?.value else {
         return Err(ApiError::Internal("the count of lines is no vector".to_owned()));
     };
     Ok(sums.first().map_or(0, |sum| sum.value as u64))
@@ -158,12 +175,11 @@ async fn traces_by_query(call: &Call, both: Both<'_>, new: &NewDeletion) -> Resu
     if call.api.has_filters() {
         refuse_filters(query, "a deletion")?;
     }
-    // Each part must pass over the traces of the parts before it. Their hashes are those of the untrimmed query.
-    let parts = match &new.query {
-        Some(query) if new.in_parts => call.api.deletions().full_parts(&call.tenant, query),
-        _ => Vec::new(),
-    };
-    let scatter = Reveal { obeyed: parts.clone(), expired_spans: new.expired }.scatter(call.scatter());
+    // This also lets each part pass over the parts before it. Their hashes are those of the untrimmed query.
+    let selection = Selection::TraceQl(new.query.as_deref().unwrap_or_default());
+    let obeyed = call.api.deletions().same_requests(&call.tenant, selection);
+    let same_requests = open_among(call, &obeyed);
+    let scatter = Reveal { obeyed, expired_spans: new.expired }.scatter(call.scatter());
     let mut matches = traces::search(&scatter, both, query, range_ns).await?;
     let has_more = matches.cut(new.in_parts)?;
     let needs_force = matches.spans.len() > TRACES_UNFORCED_MAX;
@@ -177,11 +193,12 @@ async fn traces_by_query(call: &Call, both: Both<'_>, new: &NewDeletion) -> Resu
     if !has_more || matches.spans.len() < ids.len() {
         matches.widen(range_ns);
     }
-    let mut found = found_of(new, &matches, ids, Receipt { needs_force, has_more, ..Receipt::default() });
+    let mut found =
+        found_of(new, &matches, ids, Receipt { needs_force, has_more, same_requests, ..Receipt::default() });
     found.exceptions.push(ONLY_IN_BACKUPS.to_owned());
-    if !parts.is_empty() {
-        let parts: Vec<String> = parts.into_iter().map(id_text).collect();
-        found.exceptions.push(format!("the traces of earlier parts, if you cancel these: {}", parts.join(", ")));
+    if !found.receipt.same_requests.is_empty() {
+        let parts = found.receipt.same_requests.join(", ");
+        found.exceptions.push(format!("the traces of earlier requests with this query, if you cancel these: {parts}"));
     }
     Ok(found)
 }
@@ -191,10 +208,17 @@ async fn traces_by_id(call: &Call, both: Both<'_>, new: &NewDeletion) -> Result<
         return Err(bad("trace ids name whole traces; leave out the query, the start and the end"));
     }
     let ids = traces::parse_ids(&new.trace_ids)?;
-    let scatter = Reveal { expired_spans: new.expired, ..Reveal::default() }.scatter(call.scatter());
+    let obeyed = call.api.deletions().same_requests(&call.tenant, Selection::TraceIds(&ids));
+    let same_requests = open_among(call, &obeyed);
+    let scatter = Reveal { obeyed, expired_spans: new.expired }.scatter(call.scatter());
     let mut matches = traces::look_up(&scatter, both, &ids).await?;
+    // A request with further traces is another one, and must hold by itself.
+    if !matches.spans.is_empty() && !same_requests.is_empty() {
+        let scatter = Reveal { obeyed: Vec::new(), expired_spans: new.expired }.scatter(call.scatter());
+        matches = traces::look_up(&scatter, both, &ids).await?;
+    }
     let unknown_trace_ids = ids.difference(&matches.ids()).map(hex::encode).collect();
-    let receipt = Receipt { unknown_trace_ids, ..Receipt::default() };
+    let receipt = Receipt { unknown_trace_ids, same_requests, ..Receipt::default() };
     if !new.expired {
         return Ok(found_of(new, &matches, matches.ids(), receipt));
     }

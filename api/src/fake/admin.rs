@@ -11,7 +11,7 @@ use trine_protocol::admin::{
     OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TenantDeletionRequest,
     TokenRequest, TokenSecret,
 };
-use trine_protocol::deletions::{Copies, ListedDeletion};
+use trine_protocol::deletions::{Copies, ListedDeletion, Selection};
 use trine_store::index::Matcher;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Demotion, LabelOfMetric, Labels, Signal, Spread, Spreads};
@@ -184,7 +184,7 @@ impl Deletions for Cluster {
         Vec::new()
     }
 
-    fn full_parts(&self, _: &str, _: &str) -> Vec<u64> {
+    fn same_requests(&self, _: &str, _: Selection<'_>) -> Vec<u64> {
         Vec::new()
     }
 

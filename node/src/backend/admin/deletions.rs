@@ -7,7 +7,7 @@ use trine_actors::cluster::{self, DeleteError, Erasure, LineDeleteError};
 use trine_actors::meta::{self, LineDelete, LineDeleteState, Setting};
 use trine_api::backend::{DeleteProgress, DeleteRequest, Deletions, FoundTraces, NotChanged, WriteError};
 use trine_cli::moment::now_ms;
-use trine_protocol::deletions::{Amount, Copies, ListedDeletion, id_text};
+use trine_protocol::deletions::{Amount, Copies, ListedDeletion, Selection, id_text};
 use trine_store::index::Matcher;
 use trine_store::limits::DeleteSeries;
 use trine_store::model::Signal;
@@ -60,8 +60,8 @@ impl Deletions for ClusterBackend {
         requests.iter().map(|request| listed(request, self.cluster.unwiped_nodes(request))).collect()
     }
 
-    fn full_parts(&self, tenant: &str, query: &str) -> Vec<u64> {
-        self.cluster.full_parts(tenant, query)
+    fn same_requests(&self, tenant: &str, selection: Selection<'_>) -> Vec<u64> {
+        self.cluster.same_requests(tenant, selection)
     }
 
     async fn outlook(&self, tenant: &str, signal: Signal, id: Option<u64>) -> (Option<u64>, Copies) {

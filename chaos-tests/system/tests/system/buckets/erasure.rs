@@ -292,14 +292,11 @@ async fn expired(kept: &[u64]) -> Cluster {
 async fn a_secret_leaves_expired_data_and_the_copies_that_have_outlived_it() {
     let erase = async |kept: &[u64], flags: &str, copies: u64| {
         let cluster = expired(kept).await;
-        let selections = ["logs {app=`login`} --end -1h".to_owned(), format!("traces {}", query())];
-        for what in &selections {
+        for what in ["logs {app=`login`} --end -1h".to_owned(), format!("traces {}", query())] {
             assert_eq!(document(&cluster, &format!("delete {what}{flags}")).await["kept_copies"], copies);
-        }
-        until("the end of the deletions", TIMEOUT, || is_removed(&cluster)).await;
-        for what in &selections {
             trine(&cluster, &format!("delete {what}"), 1, &["nothing matches"]).await;
         }
+        until("the end of the deletions", TIMEOUT, || is_removed(&cluster)).await;
         // Replaced blocks of lines stay for a minute.
         let found = on_disk(cluster.data_dir(0));
         assert!(found.iter().all(|place| place.contains("-logs") && is_replaced(place)), "{found:?}");

@@ -254,8 +254,7 @@ async fn the_command_deletes_more_traces_than_a_request_holds() {
     cluster.flush().await;
     trine(&cluster, "delete traces {}", 1, &["over 4000 traces", "--force"]).await;
     trine(&cluster, "delete traces {} --force", 0, &["Deleted 4000 traces", "Deleted 2 traces"]).await;
-    assert_eq!(searched(&cluster, "default").await, 0);
-    trine(&cluster, "delete traces {} --dry-run", 0, &["delete 2 traces", "earlier parts"]).await;
+    trine(&cluster, "delete traces {}", 1, &["nothing matches"]).await;
     trine(&cluster, "delete traces {name=`login`} --dry-run", 0, &["delete 4000 traces", "More traces"]).await;
 }
 
@@ -277,7 +276,7 @@ async fn a_deletion_holds_after_the_cancellation_of_one_that_hid_its_data() {
     let cluster = ready(settled_cluster(&[]).await).await;
     fill(&cluster).await;
     keep(&cluster.http, "a", "1").await;
-    for (mistake, meant) in [("1,2,3,9", QUERY), ("{}", "1,2,3,4,5,6,7,8"), (QUERY, QUERY)] {
+    for (mistake, meant) in [("1,2,3,9", QUERY), ("{}", "1,2,3,4,5,6,7,8"), ("1,2", "1,2,3,4,5,6,7,8")] {
         let first = document(&cluster, &format!("delete traces {mistake} --tenant a")).await;
         let second = document(&cluster, &format!("delete traces {meant} --tenant a")).await;
         assert!(second["amount"]["traces"] == 8 && second["kept_copies"] == 2, "{meant} after {mistake}: {second}");
@@ -294,6 +293,22 @@ async fn a_deletion_holds_after_the_cancellation_of_one_that_hid_its_data() {
     assert_eq!((&second["amount"], lines(&cluster).await), (&json!({"lines": STREAMS}), [0, 0]));
     cancel(&cluster, &first).await;
     assert_eq!(lines(&cluster).await, [0, STREAMS]);
+}
+
+#[tokio::test]
+async fn a_repeated_deletion_matches_nothing_and_names_its_request() {
+    let cluster = ready(Cluster::one(&[]).await).await;
+    push_spans(&cluster.http, "default", 1).await;
+    push(&cluster, "first").await;
+    for (what, unit) in [("traces 1,2,ff", "traces"), ("traces {}", "traces"), ("logs {app=~`a.+`}", "lines")] {
+        let first = document(&cluster, &format!("delete {what}")).await;
+        trine(&cluster, &format!("delete {what}"), 1, &["nothing matches", text(&first["id"])]).await;
+        let again = document(&cluster, &format!("delete {what} --dry-run")).await;
+        assert!(again["amount"][unit] == 0 && again["copies"].is_null(), "{what}: {again}");
+        assert_eq!(again["same_requests"], json!([first["id"]]), "{what}");
+        cancel(&cluster, &first).await;
+        assert_eq!(document(&cluster, &format!("delete {what} --dry-run")).await["amount"], first["amount"], "{what}");
+    }
 }
 
 #[tokio::test]
@@ -320,30 +335,43 @@ async fn a_deletion_holds_after_the_end_of_a_rule_that_hid_its_lines() {
 
 #[tokio::test]
 async fn a_restore_repeats_the_deletion_of_expired_traces() {
+    // A block is rewritten only once most of its time range has expired.
+    delete_expired_and_restore(4_000, 12).await;
+}
+
+#[tokio::test]
+async fn a_receipt_names_the_traces_that_only_backups_have_and_ids_delete_them() {
+    delete_expired_and_restore(9_000, 6).await;
+}
+
+/// Six of twelve traces have an age at which they expire after a backup. The disks then have `stored` traces.
+async fn delete_expired_and_restore(age_s: i64, stored: usize) {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().display();
     let old = ready(Cluster::one(&["cluster.shards=1"]).await).await;
-    // The newer half keeps the block of the older one.
     let span = |trace: i64| {
-        let time = (now_ns() - if trace <= 6 { 4_000_000_000_000 } else { 5_000_000_000 }).to_string();
+        let time = (now_ns() - if trace <= 6 { age_s * 1_000_000_000 } else { 5_000_000_000 }).to_string();
         json!({"traceId": format!("{trace:032x}"), "spanId": "a".repeat(16), "name": "login",
             "startTimeUnixNano": time, "endTimeUnixNano": time})
     };
     let spans: Value = (1..=12).map(span).collect();
     let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
     old.http.post("/v1/traces", &[JSON], body.into()).await.success().unwrap();
+    old.flush().await;
     trine(&old, &format!("backup create --to {dir}"), 0, &["done"]).await;
     let before = jiff::Timestamp::from_millisecond(now_ms()).unwrap();
     trine(&old, "admin settings set retention.delay=0s", 0, &[]).await;
     trine(&old, "admin settings set retention.traces=1h", 0, &[]).await;
     until("the expiry", TIMEOUT, || async {
         let count = searched(&old, "default").await;
-        if count == 6 { Ok(()) } else { Err(format!("{count} traces")) }
+        let all = document(&old, "delete traces {} --expired --dry-run").await;
+        if count == 6 && all["amount"]["traces"] == stored { Ok(()) } else { Err(format!("{count} traces of {all}")) }
     })
     .await;
     trine(&old, "delete traces {} --dry-run", 0, &["delete 6 traces", "add --expired"]).await;
     let receipt = document(&old, "delete traces {} --expired").await;
-    assert!(receipt["amount"]["traces"] == 12 && receipt.to_string().contains("only backups"), "{receipt}");
+    assert!(receipt["amount"]["traces"] == stored && receipt.to_string().contains("only backups"), "{receipt}");
+    let by_ids = document(&old, "delete traces 1,2,3,4,5,6 --expired").await;
     trine(&old, "backup create", 0, &["done"]).await;
     drop(old);
 
@@ -351,6 +379,8 @@ async fn a_restore_repeats_the_deletion_of_expired_traces() {
     trine(&new, &format!("backup restore --from {dir} --at {before}"), 0, &[]).await;
     assert_eq!(searched(&new, "default").await, 0);
     until_deletions(&new.http).await;
+    cancel(&new, &by_ids).await;
+    assert_eq!(searched(&new, "default").await, 12 - stored);
     cancel(&new, &receipt).await;
     assert_eq!(searched(&new, "default").await, 12);
 }
