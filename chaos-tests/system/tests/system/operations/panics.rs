@@ -7,6 +7,7 @@ use trine_test_kit::{Cluster, Http, Mock, now_ms, now_ns, until};
 
 use super::settings::{push, wait_settings};
 use crate::backup::trine;
+use crate::harness::cold::{enable, evict_all, sum, tier_with};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -115,8 +116,9 @@ async fn wait_jobs(http: &Http, what: &str, is_met: impl Fn(&str, &Value) -> boo
 #[tokio::test]
 async fn each_job_works_again_after_a_panic_and_the_reconciler_ends_the_process() {
     // These jobs end a round every few seconds.
-    const BUSY: [&str; 14] = [
+    const BUSY: [&str; 16] = [
         "backfills",
+        "configuration",
         "forward",
         "forward_receivers",
         "hand_over",
@@ -128,6 +130,7 @@ async fn each_job_works_again_after_a_panic_and_the_reconciler_ends_the_process(
         "readiness",
         "rules",
         "scale_in",
+        "scraper",
         "settings",
         "span_metrics",
     ];
@@ -196,6 +199,49 @@ async fn each_job_works_again_after_a_panic_and_the_reconciler_ends_the_process(
     })
     .await;
     assert_eq!(status.code(), Some(70), "{}", program.log());
+}
+
+/// Waits until each of the named jobs meets a condition.
+async fn wait_named(http: &Http, what: &str, names: &[&str], is_met: impl Fn(&Value) -> bool) {
+    let all = wait_jobs(http, what, |name, job| !names.contains(&name) || is_met(job)).await;
+    assert!(names.iter().all(|name| all.iter().any(|job| job["name"] == *name)), "{names:?} in {all:?}");
+}
+
+#[tokio::test]
+async fn the_removal_of_a_tenant_and_the_tier_go_on_after_a_panic() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("object_store.url=file://{}", dir.path().display());
+    let builder = Cluster::builder(1).settings(&["cluster.shards=1", "telemetry.ingest_own=false", &url]);
+    let cluster = builder.env("TRINE_TEST_BUG", "panics").start().await;
+    wait_settings(&cluster).await;
+    let http = &cluster.http;
+    trine(&cluster, "admin settings set retention.delay=0s logs.delete_request_cancel_period=0s", 0, &[]).await;
+    let lines = json!({"streams": [{"stream": {"app": "a"}, "values": [[now_ns().to_string(), "line"]]}]});
+    for tenant in ["gone", "default"] {
+        let headers = [("Content-Type", "application/json"), ("x-scope-orgid", tenant)];
+        http.post("/loki/api/v1/push", &headers, lines.to_string().into()).await.success().unwrap();
+    }
+
+    // From now on, each job panics at the first wait of its first task. So all results below come after the panic.
+    store_group(http, "panic_in_job", &[("nothing", "missing")]).await;
+    trine(&cluster, "delete tenant gone --force", 0, &[]).await;
+    wait_text(http, "/admin/v1/tenant-deletions", &[], r#""state":"removed""#).await;
+    enable(&cluster).await;
+    until("the first backup", TIMEOUT, || async {
+        let time_s = metric(http, "trine_backup_success_time_seconds").await;
+        if time_s > 0.0 { Ok(()) } else { Err(http.get("/admin/v1/jobs", &[]).await.text()) }
+    })
+    .await;
+    tier_with(http, "the first sweep", |tier| tier["last_sweep"].is_object()).await;
+    let tier = evict_all(http).await;
+    assert!(sum(&tier, "cold_blocks") > 0, "{tier}");
+
+    let rare = ["backup_operations", "tenant_deletions", "tier_announce", "tier_disk", "wiper"];
+    let busy = ["archive", "backup_schedule", "tier_suspects", "tier_sweep", "tier_upload"];
+    wait_named(http, "one panic in each job", &[rare, busy].concat(), |job| job["panics"] == 1).await;
+    wait_named(http, "an announcement", &["tier_announce"], |job| job["last_success_unix_ms"].is_u64()).await;
+    let since_ms = now_ms();
+    wait_named(http, "jobs that work again", &busy, |job| job["last_success_unix_ms"].as_i64() > Some(since_ms)).await;
 }
 
 #[tokio::test]
