@@ -23,10 +23,9 @@ pub(crate) use known::Known;
 use drained::Drained;
 
 use crate::context::NodeContext;
-use crate::error::chain;
 use crate::gossip::Peer;
 use crate::host::clock::unix_ms;
-use crate::jobs::{Job, JobSpec, Jobs};
+use crate::jobs::{Failure, Job, JobSpec, Jobs};
 use crate::meta::{self, Command, LeavingReplica, META_SHARD, MetaState, Setting, SettingsRows, ShardRecord};
 use crate::placement::planner::{Goals, Policy, Situation};
 
@@ -46,9 +45,9 @@ async fn run(context: Arc<NodeContext>, job: Job) {
     let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
     let Some(mut live) = context.gossip.get().map(|gossip| gossip.live()) else { return };
     let mut balancer = Balancer { context, known: None, drained: Drained::default(), is_busy: false, leaving: 0 };
+    let mut backoff = job.backoff("");
     loop {
-        balancer.is_busy = balancer.round().await;
-        job.succeed();
+        backoff.note(balancer.round().await);
         let pause = balancer.pause();
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -97,8 +96,7 @@ impl Balancer {
         if self.is_busy { ASK_OFTEN } else { ASK_EVERY }
     }
 
-    /// Returns whether something is on its way.
-    async fn round(&mut self) -> bool {
+    async fn round(&mut self) -> Result<(), Failure> {
         let context = self.context.clone();
         let (meta, live) = (context.meta(), context.live());
         context.presence.note(meta.nodes.keys().copied(), |node| live.contains_key(&node));
@@ -108,7 +106,8 @@ impl Balancer {
         let leads = status.is_some_and(|s| s.is_leader && s.applied.map(|position| position.index) >= s.last_log);
         if !leads || meta.cluster.is_empty() {
             self.known = None;
-            return false;
+            self.is_busy = false;
+            return Ok(());
         }
         let leaving = meta.shards.values().map(|record| record.leaving.len()).sum();
         if leaving < std::mem::replace(&mut self.leaving, leaving) {
@@ -126,20 +125,23 @@ impl Balancer {
         commands.extend(farewell(&meta).into_iter().filter(may_go));
         // Without settings, the number of replicas comes from the nodes' files, and this node's own may be the one that differs.
         commands.retain(|command| meta.settings.is_some() || !removes_data(command));
+        self.is_busy = is_busy;
+        let mut outcome = Ok(());
         for command in commands {
             info!(?command, "placing replicas and leaders");
             match context.meta_propose(&command).await {
                 Ok(_) => {}
                 Err(meta::Error::Refused(refusal)) => {
-                    warn!(%refusal, ?command, "the metadata refused a change of the placement")
+                    warn!(%refusal, ?command, "the metadata refused a change of the placement");
+                    outcome = Err(Failure::new(format!("change the placement: {refusal}")));
                 }
                 Err(error) => {
-                    warn!(error = chain(&error), "a change of the placement could not be written to the metadata");
-                    return true;
+                    self.is_busy = true;
+                    return Err(Failure::to("change the placement", &error));
                 }
             }
         }
-        is_busy
+        outcome
     }
 
     /// Facts that are no older than this.

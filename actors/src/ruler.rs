@@ -152,8 +152,8 @@ pub(crate) fn start(jobs: &Jobs, ruler: &Arc<Ruler>) {
     jobs.job(rules).adopt(&PANICS);
     jobs.supervise_with(rules, ruler.clone(), Ruler::evaluate_own);
     jobs.supervise_with(JobSpec::always("backfills"), ruler.clone(), Ruler::backfills);
-    jobs.supervise_with(JobSpec::always("configuration"), ruler.clone(), |ruler: Arc<Ruler>, _| async move {
-        ruler.configuration.follow().await
+    jobs.supervise_with(JobSpec::always("configuration"), ruler.clone(), |ruler: Arc<Ruler>, job: Job| async move {
+        ruler.configuration.follow(move || job.succeed()).await
     });
     // A restart counts as a short outage, and not as one since the start of the node.
     let is_restart = AtomicBool::new(false);

@@ -26,7 +26,7 @@ use crate::host::clock::unix_ms;
 use crate::ingest::limits::Limits;
 use crate::ingest::router::Router;
 use crate::integrity::ledger::NodeLedger;
-use crate::jobs::{JobSpec, Jobs};
+use crate::jobs::{Job, JobSpec, Jobs};
 use crate::meta::Setting;
 use crate::shard::Room;
 
@@ -38,7 +38,9 @@ const SERIES_PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) fn start(jobs: &Jobs, scraper: Arc<Scraper<ClusterEnv>>, configuration: &Configuration) {
     let (spec, configured) = (JobSpec::always("scraper"), configuration.subscribe());
     jobs.job(spec).adopt(&COLLECTING);
-    jobs.supervise(spec, move || scraper.clone().run(configured.clone()));
+    jobs.supervise_with(spec, scraper, move |scraper: Arc<Scraper<ClusterEnv>>, job: Job| {
+        scraper.run(configured.clone(), move || job.succeed())
+    });
 }
 
 pub(crate) struct ClusterEnv {

@@ -18,7 +18,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use tokio::time::Instant;
 use tonic::{Code, Status};
-use tracing::{info, warn};
+use tracing::info;
 
 pub(crate) use estimate::frees_bytes;
 
@@ -27,9 +27,8 @@ use crate::config::retention_periods::{RetentionPeriods, RulesByTenant};
 use crate::context::NodeContext;
 use crate::context::ask::Question;
 use crate::context::file_settings::FileSettings;
-use crate::error::chain;
 use crate::host::level::Level;
-use crate::jobs::{Job, JobSpec, Jobs};
+use crate::jobs::{Failure, Job, JobSpec, Jobs};
 use crate::meta::{Command, MetaState, Setting, SettingValue, SettingsRows, SettingsTable};
 use crate::rpc::{Call, proto};
 use crate::shard::Expiry;
@@ -75,10 +74,10 @@ async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>, job: Job) {
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let rounds = async {
+        let mut backoff = job.backoff("");
         loop {
             ticks.tick().await;
-            keeper.round().await;
-            job.succeed();
+            backoff.note(keeper.round().await);
         }
     };
     tokio::join!(rounds, time::watch(&context));
@@ -105,7 +104,7 @@ struct Keeper {
 }
 
 impl Keeper {
-    async fn round(&mut self) {
+    async fn round(&mut self) -> Result<(), Failure> {
         let meta = self.context.meta();
         let members: BTreeSet<u64> = meta.nodes.keys().copied().filter(|node| !meta.is_drained(*node)).collect();
         let live: BTreeSet<u64> = self.context.live().into_keys().collect();
@@ -150,13 +149,14 @@ impl Keeper {
         let leads = self.context.meta.get().is_some_and(|meta| meta.group.status().is_leader);
         match &meta.settings {
             _ if !leads => self.waits_since = None,
-            None if meta.level > Level::FIRST => self.start_table(&meta, &members).await,
+            None if meta.level > Level::FIRST => self.start_table(&meta, &members).await?,
             None => {}
             Some(table) => {
-                self.enforce(table, meta.nodes_in_use()).await;
-                self.forget_drops(&meta, now_ms).await;
+                let enforced = self.enforce(table, meta.nodes_in_use()).await;
+                enforced.and(self.forget_drops(&meta, now_ms).await)?;
             }
         }
+        Ok(())
     }
 
     /// The retention with the time that keep rules need. `None` while nothing should expire.
@@ -203,41 +203,44 @@ impl Keeper {
     }
 
     /// Makes the first table out of the files of all nodes, once.
-    async fn start_table(&mut self, meta: &MetaState, members: &BTreeSet<u64>) {
+    async fn start_table(&mut self, meta: &MetaState, members: &BTreeSet<u64>) -> Result<(), Failure> {
         let joining = self.context.live().into_values().any(|peer| peer.cluster.is_empty());
         let waits_since = *self.waits_since.get_or_insert_with(Instant::now);
         if joining && waits_since.elapsed() < JOIN_PATIENCE {
-            return;
+            return Ok(());
         }
         // A dead node may have the longest retention, so it counts as if it were alive.
-        let Some(declared) = FileSettings::agree(&self.known, members, members) else { return };
+        let Some(declared) = FileSettings::agree(&self.known, members, members) else { return Ok(()) };
         let rows = SettingsRows::new(&declared.ages, declared.replication_factor as u64);
-        match self.context.meta_propose(&Command::StartSettings { rows }).await {
-            Ok(_) => info!(nodes = meta.nodes.len(), "the cluster has settings now; files no longer count for them"),
-            Err(error) => warn!(error = chain(&error), "the cluster's settings could not be written, trying again"),
-        }
+        let written = self.context.meta_propose(&Command::StartSettings { rows }).await;
+        written.map_err(|error| Failure::to("write the cluster's first settings", &error))?;
+        info!(nodes = meta.nodes.len(), "the cluster has settings now; files no longer count for them");
+        Ok(())
     }
 
     /// Removes ended drop rules whose time has expired.
-    async fn forget_drops(&self, meta: &MetaState, now_ms: Option<u64>) {
-        let Some(command) = now_ms.and_then(|now_ms| meta.forget_expired_drops(now_ms)) else { return };
-        if let Err(error) = self.context.meta_propose(&command).await {
-            warn!(error = chain(&error), "ended drop rules could not be removed, trying again");
+    async fn forget_drops(&self, meta: &MetaState, now_ms: Option<u64>) -> Result<(), Failure> {
+        if let Some(command) = now_ms.and_then(|now_ms| meta.forget_expired_drops(now_ms)) {
+            self.context
+                .meta_propose(&command)
+                .await
+                .map_err(|error| Failure::to("remove ended drop rules", &error))?;
         }
+        Ok(())
     }
 
     /// Puts waiting changes in force whose time has come.
-    async fn enforce(&self, table: &SettingsTable, nodes_count: usize) {
+    async fn enforce(&self, table: &SettingsTable, nodes_count: usize) -> Result<(), Failure> {
+        let mut outcome = Ok(());
         let now_ms = |made_ms| self.context.clocks.time_of_wait_ms(nodes_count, made_ms);
         for record in table.waiting().filter(|record| now_ms(record.made_ms) >= Some(record.due_ms)) {
             let change = record.id;
             match self.context.meta_propose(&Command::EnforceSettings { change }).await {
                 Ok(_) => info!(change, "a change of the settings is in force and deletes data"),
-                Err(error) => {
-                    warn!(change, error = chain(&error), "a change of the settings is not in force yet, trying again");
-                }
+                Err(error) => outcome = Err(Failure::to(&format!("put change {change} in force"), &error)),
             }
         }
+        outcome
     }
 }
 

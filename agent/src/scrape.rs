@@ -59,7 +59,7 @@ impl Scrapes {
         board.add(&report);
         let (jobs, configured) = watch::channel(put_in_force(first, host, &report));
         let mut tasks = JoinSet::new();
-        tasks.spawn(scraper.run(configured));
+        tasks.spawn(scraper.run(configured, || ()));
         tasks.spawn(follow(host.clone(), report.clone(), jobs));
         Ok(Self { report, tasks })
     }
@@ -90,7 +90,7 @@ async fn follow(host: Host, report: Arc<Report>, jobs: watch::Sender<Arc<Loaded>
             jobs.send_replace(put_in_force(loaded, &host, &report));
         }
     };
-    tokio::join!(report.configuration.follow(), apply);
+    tokio::join!(report.configuration.follow(|| ()), apply);
 }
 
 /// Sets the external labels and the notices of a configuration, and returns its jobs for the scraper.

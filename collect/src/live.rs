@@ -141,13 +141,19 @@ impl Configuration {
     }
 
     /// Loads the configuration, and again whenever one of its files or objects changes.
-    pub async fn follow(&self) {
+    ///
+    /// Calls `on_round` after each look at the files, and after each change of the objects.
+    pub async fn follow(&self, on_round: impl Fn()) {
         let objects = async {
             if let Some(source) = &self.kubernetes {
-                operator::follow(source, |update| self.update_objects(update)).await;
+                operator::follow(source, |update| {
+                    self.update_objects(update);
+                    on_round();
+                })
+                .await;
             }
         };
-        tokio::join!(self.follow_file(), objects);
+        tokio::join!(self.follow_file(&on_round), objects);
     }
 
     fn update_objects(&self, Update { loaded, error }: Update) {
@@ -188,7 +194,7 @@ impl Configuration {
         }
     }
 
-    async fn follow_file(&self) {
+    async fn follow_file(&self, on_round: &impl Fn()) {
         let Some(path) = self.path.clone() else { return };
         // The error is logged, and kept for clients.
         drop(self.reload().await);
@@ -201,6 +207,7 @@ impl Configuration {
             if now.is_ok_and(|now| now != self.outcome().stamps) {
                 drop(self.reload().await);
             }
+            on_round();
         }
     }
 
@@ -257,7 +264,7 @@ mod tests {
         changes.mark_unchanged();
         std::fs::write(dir.path().join("b.rules"), RULES.replace("record: a", "record: b")).unwrap();
         tokio::select! {
-            () = configuration.follow() => {}
+            () = configuration.follow(|| ()) => {}
             changed = changes.changed() => changed.unwrap(),
         }
         assert_eq!((groups(), configuration.error()), (2, None));

@@ -171,15 +171,17 @@ impl<G: ScrapeEnv> Scraper<G> {
     }
 
     /// Scrapes until the future is dropped, or until nobody publishes a configuration any more.
-    pub async fn run(self: Arc<Self>, configured: watch::Receiver<Arc<Loaded>>) {
+    ///
+    /// Calls `on_round` after each look at the targets.
+    pub async fn run(self: Arc<Self>, configured: watch::Receiver<Arc<Loaded>>, on_round: impl Fn()) {
         let _ended = EndsAll(&self);
         tokio::select! {
-            () = self.follow(configured) => {}
+            () = self.follow(configured, on_round) => {}
             () = writer::run(&self) => {}
         }
     }
 
-    async fn follow(self: &Arc<Self>, mut configured: watch::Receiver<Arc<Loaded>>) {
+    async fn follow(self: &Arc<Self>, mut configured: watch::Receiver<Arc<Loaded>>, on_round: impl Fn()) {
         configured.mark_changed();
         loop {
             tokio::select! {
@@ -191,6 +193,7 @@ impl<G: ScrapeEnv> Scraper<G> {
             }
             let (terms, pasts) = (self.env.led(), Arc::new(Pasts::default()));
             self.pools().values_mut().for_each(|pool| self.settle(pool, &terms, &pasts));
+            on_round();
         }
     }
 

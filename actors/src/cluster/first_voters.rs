@@ -2,14 +2,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::{debug, info};
+use tracing::info;
 
 use crate::balancer::status::statuses;
 use crate::config::ClusterConfig;
 use crate::context::NodeContext;
-use crate::error::chain;
 use crate::host::level::Level;
-use crate::jobs::{Job, JobSpec, Jobs};
+use crate::jobs::{Failure, JobSpec, Jobs, Next};
 use crate::meta::Command;
 
 const VOTERS_MIN: usize = 3;
@@ -23,30 +22,26 @@ pub(super) fn are_expected(config: &ClusterConfig, level: Level) -> bool {
 
 /// Starts the job that opens a new cluster.
 pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
-    jobs.supervise_with(JobSpec::always("founding"), context.clone(), open_when_there);
+    let context = context.clone();
+    jobs.repeat(JobSpec::always("founding"), move || open_when_there(context.clone()));
 }
 
 /// Runs on every node until the cluster is open, and works on the metadata's leader.
-async fn open_when_there(context: Arc<NodeContext>, job: Job) {
-    let Some(metadata) = context.meta.get() else { return };
-    loop {
-        let meta = context.meta();
-        if !meta.cluster.is_empty() && !meta.is_founding {
-            return;
-        }
-        let status = metadata.group.status();
-        // An operator may have started the founder again with lower expectations.
-        let is_given_up = (status.voters.len() == 1 && !are_expected(&context.config, meta.level))
-            || context.replication_factor().is_some_and(|factor| factor < VOTERS_MIN);
-        if status.is_leader && !meta.cluster.is_empty() && (is_given_up || are_there(&context).await) {
-            match context.meta_command(&Command::EndFounding).await {
-                Ok(_) => info!("the new cluster takes requests"),
-                Err(error) => debug!(error = chain(&error), "the new cluster was not opened, retrying"),
-            }
-        }
-        job.succeed();
-        tokio::time::sleep(LOOK_EVERY).await;
+async fn open_when_there(context: Arc<NodeContext>) -> Result<Next, Failure> {
+    let Some(metadata) = context.meta.get() else { return Ok(Next::Never) };
+    let meta = context.meta();
+    if !meta.cluster.is_empty() && !meta.is_founding {
+        return Ok(Next::Never);
     }
+    let status = metadata.group.status();
+    // An operator may have started the founder again with lower expectations.
+    let is_given_up = (status.voters.len() == 1 && !are_expected(&context.config, meta.level))
+        || context.replication_factor().is_some_and(|factor| factor < VOTERS_MIN);
+    if status.is_leader && !meta.cluster.is_empty() && (is_given_up || are_there(&context).await) {
+        context.meta_command(&Command::EndFounding).await?;
+        info!("the new cluster takes requests");
+    }
+    Ok(Next::After(LOOK_EVERY))
 }
 
 async fn are_there(context: &NodeContext) -> bool {

@@ -13,10 +13,10 @@ use super::stateful_set::Scale;
 use super::{Cluster, scale_in};
 use crate::balancer::majority::{MajorityLoss, Missing};
 use crate::context::NodeContext;
-use crate::error::{PeerError, chain};
+use crate::error::PeerError;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
-use crate::jobs::{Job, JobSpec, Jobs};
+use crate::jobs::{Failure, Job, JobSpec, Jobs, Next};
 use crate::meta::{Command, META_SHARD, MetaState};
 use crate::reconciler::heir;
 
@@ -203,28 +203,26 @@ impl Turn<'_> {
 
 /// Starts the jobs that prepare a stop, and that clean up after one.
 pub(super) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
-    jobs.supervise_with(JobSpec::always("stop_permits"), context.clone(), return_permits);
+    let own = context.clone();
+    jobs.repeat(JobSpec::always("stop_permits"), move || return_permit(own.clone()));
     jobs.supervise_with(JobSpec::always("hand_over"), context.clone(), lead_nothing_when_asked);
 }
 
-/// Gives the permit of an earlier process back once this one is ready. Runs until it is aborted.
-async fn return_permits(context: Arc<NodeContext>, job: Job) {
+/// Gives the permit of an earlier process back once this one is ready.
+async fn return_permit(context: Arc<NodeContext>) -> Result<Next, Failure> {
     let node = context.node_id();
-    let Some(mut state) = context.meta.get().map(|metadata| metadata.state.clone()) else { return };
-    let is_used = |meta: &Arc<MetaState>| {
+    let is_used = |meta: &MetaState| {
         meta.stops.permits.get(&node).is_some_and(|permit| permit.started_ms != context.started_unix_ms)
     };
-    while state.wait_for(is_used).await.is_ok() {
-        tokio::time::sleep(FOLLOW_EVERY).await;
-        let meta = context.meta();
-        if is_used(&meta) && context.ready().is_ok() {
-            let command = Command::SetStopPermit { node, permit: None, changes: meta.stops.changes };
-            match context.meta_command(&command).await {
-                Ok(_) => job.succeed(),
-                Err(error) => debug!(error = chain(&error), "the permit to stop was not given back, retrying"),
-            }
-        }
+    if !is_used(&context.meta()) {
+        return Ok(Next::OnChange);
     }
+    tokio::time::sleep(FOLLOW_EVERY).await;
+    let meta = context.meta();
+    if is_used(&meta) && context.ready().is_ok() {
+        context.meta_command(&Command::SetStopPermit { node, permit: None, changes: meta.stops.changes }).await?;
+    }
+    Ok(Next::Now)
 }
 
 /// Leads nothing while this node is leaving or in maintenance. Runs until it is aborted.

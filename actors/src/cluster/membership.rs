@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use crate::balancer::{Known, policy_of};
@@ -15,14 +14,13 @@ use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
 use crate::host::identity::Identity;
 use crate::host::level::{Level, shut_older_releases_out};
+use crate::jobs::Failure;
 use crate::meta::{self, Command, META_SHARD, NewOperation, NodeRecord, Reply, Work};
 use crate::placement::planner::{Goals, Situation, cannot_drain};
 use crate::rpc::proto;
 
 /// Time limit for a node to show that it is alive.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(3);
-/// Shortest interval between two warnings about this node's record.
-const WARN_EVERY: Duration = Duration::from_secs(30);
 
 /// Standing of a node in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,25 +55,22 @@ fn advice(name: &str, is_alive: bool) -> String {
 
 /// A node whose address or version has changed says so through the metadata group's leader.
 /// `warned` is the time of the last warning.
-pub(super) async fn update_own_record(context: &NodeContext, warned: &mut Option<Instant>) {
-    let Ok(own) = super::boot::own_record(context) else { return };
+pub(super) async fn update_own_record(context: &NodeContext) -> Result<(), Failure> {
+    let Ok(own) = super::boot::own_record(context) else { return Ok(()) };
     let known = context.meta().nodes.get(&own.id).cloned();
     if known.as_ref() == Some(&own) || known.is_none() {
-        return;
+        return Ok(());
     }
     let record: proto::NodeRecord = own.into();
-    if let Err(error) = tokio::time::timeout(Duration::from_secs(2), context.join(record))
-        .await
-        .unwrap_or(Ok(proto::JoinReply::default()))
-        && warned.is_none_or(|time| time.elapsed() >= WARN_EVERY)
-    {
-        *warned = Some(Instant::now());
-        let not_ready = context.ready().err().map(|reason| context.with_dns(reason).to_string());
-        warn!(
-            error = chain(&error),
-            not_ready, "the metadata does not have this node's new address or version yet, retrying"
-        );
+    let mut reason = match tokio::time::timeout(Duration::from_secs(2), context.join(record)).await {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(error)) => chain(&error),
+        Err(_) => "its leader did not answer in time".to_owned(),
+    };
+    if let Err(not_ready) = context.ready() {
+        reason = format!("{reason}; {}", context.with_dns(not_ready));
     }
+    Err(Failure::new(format!("the metadata does not have this node's new address or version yet: {reason}")))
 }
 
 impl NodeContext {

@@ -125,17 +125,16 @@ impl Syncs {
 async fn watch_membership(context: Arc<NodeContext>, job: Job) {
     let mut ticks = tokio::time::interval(LOOK_EVERY);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut warned = None;
+    let mut backoff = job.backoff("");
     let mut gone_checked = Instant::now();
     loop {
         ticks.tick().await;
-        update_own_record(&context, &mut warned).await;
+        backoff.note(update_own_record(&context).await);
         let check_every = if context.clocks.differ() { CLOCK_CHECK_EVERY } else { GONE_CHECK_EVERY };
         if gone_checked.elapsed() >= check_every {
             gone_checked = Instant::now();
             context.leave_if_gone().await;
         }
-        job.succeed();
     }
 }
 
@@ -205,7 +204,7 @@ async fn keep_spare_export(context: Arc<NodeContext>, job: Job) {
             }
             Err(error) => {
                 changes.mark_changed();
-                let failure = Failure::new(format!("write the spare export of the metadata: {error}"));
+                let failure = Failure::to("write the spare export of the metadata", &error);
                 backoff.fail(failure.lasting().retry_after(SPARE_RETRY))
             }
         };

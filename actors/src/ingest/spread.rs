@@ -16,7 +16,7 @@ use crate::context::{COMMAND_PATIENCE, NodeContext};
 use crate::error::chain;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ns;
-use crate::jobs::{Job, JobSpec, Jobs};
+use crate::jobs::{Failure, Job, JobSpec, Jobs};
 use crate::meta::{self, Command, Reply, StreamPlaces};
 use crate::shard::{Hot, HotStreams};
 
@@ -78,16 +78,16 @@ impl Spreader {
         let mut ticks = tokio::time::interval((lead / 8).clamp(TRY_AGAIN, LOOK_EVERY_MAX));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut stopping = self.context.stopping.subscribe();
+        let mut backoff = job.backoff("");
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
                 _ = stopping.wait_for(|stopping| *stopping) => return,
             }
-            self.keep_horizon().await;
+            backoff.note(self.keep_horizon().await);
             for hot in self.hot.close_window(self.context.config.spread_bytes_per_second) {
                 self.spread_hot(&hot).await;
             }
-            job.succeed();
         }
     }
 
@@ -96,30 +96,27 @@ impl Spreader {
         self.context.spreads()
     }
 
-    async fn keep_horizon(&self) {
+    async fn keep_horizon(&self) -> Result<(), Failure> {
         if !self.context.meta.get().is_some_and(|m| m.group.is_leader()) || self.context.meta().cluster.is_empty() {
-            return;
+            return Ok(());
         }
         // The horizon never moves back. Lines that need a later one ask for it themselves.
         if self.context.clocks.is_disproved() || self.context.clocks.wrong_s().is_some() {
-            return;
+            return Ok(());
         }
         let horizon_ns = self.context.meta().places.horizon_ns;
         let Some(to_ns) =
             raise_to(horizon_ns, self.context.config.newest_ns(), ns_of(self.context.config.spread_lead_ms))
         else {
-            return;
+            return Ok(());
         };
         let raise = Command::RaiseHorizon { to_ns };
-        match tokio::time::timeout(COMMAND_PATIENCE, self.context.meta_propose(&raise)).await {
-            Ok(Ok(_)) => debug!(to_ns, "settled the slots of log entries before this time"),
-            Ok(Err(error)) => {
-                debug!(error = chain(&error), "the slots of new log entries are not settled yet, retrying")
-            }
-            Err(_) => {
-                warn!("the slots of new log entries cannot be settled, because the metadata group takes no commands")
-            }
-        }
+        let raised = tokio::time::timeout(COMMAND_PATIENCE, self.context.meta_propose(&raise)).await;
+        let action = "settle the slots of new log entries";
+        let raised = raised.map_err(|_| Failure::new(format!("{action}: the metadata group takes no commands")))?;
+        raised.map_err(|error| Failure::to(action, &error))?;
+        debug!(to_ns, "settled the slots of log entries before this time");
+        Ok(())
     }
 
     /// Returns once the place of entries at `time_ns` is settled and this node knows it. The metadata leader is asked

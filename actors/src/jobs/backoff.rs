@@ -31,6 +31,11 @@ impl Failure {
         Self { text: text.into(), is_lasting: false, pause_min: Duration::ZERO }
     }
 
+    /// Names the action that has failed, before the error and its causes.
+    pub(crate) fn to(action: &str, error: &dyn std::error::Error) -> Self {
+        Self::new(format!("{action}: {}", chain(error)))
+    }
+
     /// Marks a failure that no election explains. It is reported at once.
     pub(crate) fn lasting(self) -> Self {
         Self { is_lasting: true, ..self }
@@ -96,6 +101,16 @@ impl Backoff {
             self.job.forget_problem(self.id);
         }
         self.job.succeed();
+    }
+
+    /// Notes the outcome of a round, for a loop that has its own pace.
+    pub(crate) fn note(&mut self, outcome: Result<(), Failure>) {
+        match outcome {
+            Ok(()) => self.succeed(),
+            Err(failure) => {
+                self.fail(failure);
+            }
+        }
     }
 
     /// The time since the first failure.

@@ -13,16 +13,15 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tracing::{debug, info};
+use tracing::info;
 use trine_collect::panics::pass_on;
 use trine_store::entry::{SealReason, encode_split};
 use trine_store::shard::child_dir;
 use trine_store::slots::{PastSplit, Share, Split};
 
 use crate::context::NodeContext;
-use crate::error::chain;
 use crate::host::level::Level;
-use crate::jobs::{Job, JobSpec, Jobs};
+use crate::jobs::{Backoff, Failure, Job, JobSpec, Jobs};
 use crate::meta::{Command, DoneSplit};
 use crate::reconciler::view_of;
 use crate::shard::{BlockSource, ShardHandle, SubmitError, directory};
@@ -55,7 +54,7 @@ async fn run(context: Arc<NodeContext>, job: Job) {
         {
             running
                 .entry((shard, split.child))
-                .or_insert_with(|| tasks.spawn(carry_out(context.clone(), shard, split, turns.clone())));
+                .or_insert_with(|| tasks.spawn(carry_out(context.clone(), shard, split, turns.clone(), job.clone())));
         }
         job.succeed();
         tokio::select! {
@@ -67,7 +66,8 @@ async fn run(context: Arc<NodeContext>, job: Job) {
 }
 
 /// Does this node's share of one split, for as long as it is pending.
-async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: Arc<Mutex<()>>) {
+async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: Arc<Mutex<()>>, job: Job) {
+    let mut backoff = job.backoff(format!("shard {shard}"));
     let find = |share: &Share| share.splits().iter().find(|past| past.split == split).copied();
     let mut waiting_since = None;
     let mut is_reported = false;
@@ -80,11 +80,12 @@ async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: A
         if let Some(handle) = &handle {
             match handle.observed().manifest.load_full().limits.share.as_deref().and_then(find) {
                 Some(_) if is_reported => {}
-                Some(past) if leads => is_reported = report(&context, handle, past).await,
+                Some(past) if leads => is_reported = report(&context, handle, past, &mut backoff).await,
                 Some(past) => {
                     if waiting_since.get_or_insert_with(Instant::now).elapsed() >= FOLLOWER_PATIENCE {
                         waiting_since = None;
-                        is_reported = leader_has(&context, handle, past).await && report(&context, handle, past).await;
+                        is_reported = leader_has(&context, handle, past).await
+                            && report(&context, handle, past, &mut backoff).await;
                     }
                 }
                 None if handle.view().share().and_then(find).is_some() => {}
@@ -93,7 +94,7 @@ async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: A
                 None if turn.is_none() => turn = Some(turns.lock().await),
                 None => {
                     if let Err(error) = propose(&context, handle, split).await {
-                        debug!(shard, %error, "a split could not be proposed, trying again");
+                        backoff.fail(Failure::to("propose the split", &error));
                         turn = None;
                     }
                 }
@@ -136,7 +137,7 @@ async fn leader_has(context: &NodeContext, handle: &ShardHandle, past: PastSplit
 }
 
 /// Returns whether the metadata has taken the report.
-async fn report(context: &NodeContext, handle: &ShardHandle, past: PastSplit) -> bool {
+async fn report(context: &NodeContext, handle: &ShardHandle, past: PastSplit, backoff: &mut Backoff) -> bool {
     let (shard, Split { child, at, .. }) = (handle.shard, past.split);
     // A replica that got the split with a snapshot has no files for the new shard.
     if !child_dir(&directory(&context.config.data_dir, shard, handle.replica), child).exists() {
@@ -144,9 +145,10 @@ async fn report(context: &NodeContext, handle: &ShardHandle, past: PastSplit) ->
     }
     let done = DoneSplit { shard, child, at, time_ms: past.time_ms };
     let reported = context.meta_command(&Command::FinishSplit { done, leader: context.node_id() }).await;
-    match &reported {
-        Ok(_) => info!(shard, child, slots = %past.split.moved(), "split a shard"),
-        Err(error) => debug!(shard, error = chain(error), "the metadata does not have a split yet, trying again"),
+    let is_reported = reported.is_ok();
+    if is_reported {
+        info!(shard, child, slots = %past.split.moved(), "split a shard");
     }
-    reported.is_ok()
+    backoff.note(reported.map(drop).map_err(|error| Failure::to("write the split to the metadata", &error)));
+    is_reported
 }

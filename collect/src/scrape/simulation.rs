@@ -41,7 +41,8 @@ struct Cluster {
 impl Cluster {
     fn start(&self, node: usize) -> JoinHandle<()> {
         tokio::spawn(
-            Arc::new(Scraper::new(Node(self.world.clone(), node), "t", 1 << 30)).run(self.configured.subscribe()),
+            Arc::new(Scraper::new(Node(self.world.clone(), node), "t", 1 << 30))
+                .run(self.configured.subscribe(), || ()),
         )
     }
 

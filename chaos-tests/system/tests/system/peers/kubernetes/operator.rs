@@ -41,7 +41,7 @@ fn follow(selection: Selection, file: Option<PathBuf>) -> (Arc<Configuration>, J
     let source = OperatorSource { selection, kubeconfig_file: None };
     let configuration = Arc::new(Configuration::new(file).with_kubernetes(source));
     let followed = configuration.clone();
-    (configuration, JoinSet::from_iter([async move { followed.follow().await }]))
+    (configuration, JoinSet::from_iter([async move { followed.follow(|| ()).await }]))
 }
 
 fn by_object() -> Selection {
