@@ -104,7 +104,7 @@ mod tests {
         };
         state.change_savings(name(), Change::AddDrop(rule)).unwrap();
         let values = vec![TokenValue { hash: [1; 32], made_ms, ends_ms: 0 }];
-        let token = TokenRecord { name: name(), scopes: 1, tenants: vec![name()], ends_ms: made_ms + 9, values };
+        let token = TokenRecord { name: name(), scopes: 1, tenants: vec![name()], ends_ms: made_ms + 9_000, values };
         state.apply(crate::meta::Command::StoreToken(token));
         state
     }
@@ -121,7 +121,7 @@ mod tests {
         let rules = state.savings.of("a").unwrap();
         assert!(rules.version > version && rules.drop[0].is_active());
         assert_eq!(rules.drop[0].from_ms, NOW_MS as i64 + LEAD_MS);
-        assert_eq!(state.tokens.iter().next().unwrap().ends_ms, NOW_MS + 9);
+        assert_eq!(state.tokens.iter().next().unwrap().ends_ms, NOW_MS + 9_000);
         assert_eq!(MetaState { savings: right.savings.clone(), tokens: right.tokens.clone(), ..state }, right);
     }
 }

@@ -57,6 +57,13 @@ impl TokenRecord {
         self.names(tenant) && self.scopes & ADMIN_SCOPE == 0 && self.tenants.iter().all(|name| name == tenant)
     }
 
+    /// Time of the oldest value that may have set the token's end. A rotation may also keep the end.
+    ///
+    /// The record does not name that value. But times are ms, and a lifetime is a whole number of seconds.
+    fn end_set_ms(&self) -> Option<u64> {
+        self.values.iter().map(|value| value.made_ms).find(|made_ms| made_ms % 1000 == self.ends_ms % 1000)
+    }
+
     /// The lowest level at which every node knows the token's scopes.
     pub(crate) fn level(&self) -> Level {
         if self.scopes & !SECOND_LEVEL_SCOPES == 0 { Level::SECOND } else { Level::THIRD }
@@ -103,12 +110,11 @@ impl Tokens {
     /// Gives tokens that were made or rotated in the future the lifetime that was asked for.
     pub(super) fn rewind(&mut self, rewind: &mut Rewind) {
         for token in self.records.values_mut() {
-            // The end of an older token may be right.
-            let is_new = token.values.iter().all(|value| rewind.is_future(value.made_ms));
+            let is_wrong = token.end_set_ms().is_some_and(|set_ms| rewind.is_future(set_ms));
             let made_ms = token.values.iter().map(|value| value.made_ms).max().unwrap_or(0);
             let by_ms = token.values.iter_mut().map(|value| rewind.event(&mut value.made_ms)).max().unwrap_or(0);
             let ends =
-                token.values.iter_mut().map(|value| &mut value.ends_ms).chain(is_new.then_some(&mut token.ends_ms));
+                token.values.iter_mut().map(|value| &mut value.ends_ms).chain(is_wrong.then_some(&mut token.ends_ms));
             ends.filter(|ends_ms| **ends_ms >= made_ms).for_each(|ends_ms| *ends_ms -= by_ms);
             self.changes += u64::from(by_ms > 0);
         }
@@ -271,5 +277,26 @@ mod tests {
         }
         let many = TokenRecord { tenants: vec!["t".into(); TENANTS_MAX + 1], ..token("a") };
         assert!(matches!(state.apply(Command::StoreToken(many)), Reply::Refused(Refusal::TokensFull { .. })));
+    }
+
+    #[test]
+    fn an_end_comes_back_from_the_future_only_if_a_wrong_clock_has_set_it() {
+        const WRONG_MS: u64 = 1_000_000_007;
+        const RIGHT_END_MS: u64 = 2_000_000_001;
+        for (new_ends, expected_ms) in [
+            (&[Some(WRONG_MS + 9_000)][..], 9_500),
+            (&[None][..], RIGHT_END_MS),
+            // The second rotation removes the first value.
+            (&[None, None][..], RIGHT_END_MS),
+        ] {
+            let mut state = MetaState { level: Level::FOURTH, ..MetaState::default() };
+            state.store_token(TokenRecord { ends_ms: RIGHT_END_MS, ..token("a") }).unwrap();
+            for (byte, &ends_ms) in (2..).zip(new_ends) {
+                let value = value(byte, WRONG_MS);
+                state.rotate_token(Rotation { name: "a".into(), value, old_ends_ms: WRONG_MS, ends_ms }).unwrap();
+            }
+            assert!(state.rewind_times(500));
+            assert_eq!(state.tokens.iter().next().unwrap().ends_ms, expected_ms, "{new_ends:?}");
+        }
     }
 }
