@@ -261,6 +261,21 @@ impl Healing {
         self.save(&inner);
     }
 
+    /// Moves times that a wrong clock has left in the future to `now_ms`, so that their records age again.
+    pub(crate) fn rewind(&self, now_ms: u64) {
+        let mut inner = self.lock();
+        let mut changed = false;
+        for time_ms in inner.records.iter_mut().flat_map(|record| [&mut record.time_ms, &mut record.changed_ms]) {
+            if *time_ms > now_ms.saturating_add(crate::host::clock::FUTURE_MS) {
+                *time_ms = now_ms;
+                changed = true;
+            }
+        }
+        if changed {
+            self.save(&inner);
+        }
+    }
+
     /// The list, oldest first.
     pub fn records(&self) -> Vec<Record> {
         self.lock().records.clone()
@@ -471,5 +486,23 @@ mod tests {
         inner.bound();
         assert_eq!(inner.records.len(), RECORDS_MAX);
         assert_eq!(inner.records[0].id, open);
+    }
+
+    #[test]
+    fn a_record_of_the_future_ages_from_the_present() {
+        let dir = tempfile::tempdir().unwrap();
+        let healing = Healing::open(dir.path()).unwrap();
+        let file = dir.path().join("block");
+        fs::write(&file, "a").unwrap();
+        let id = healing.found(damage("block"));
+        let kept = healing.quarantine(id, &file).unwrap().unwrap();
+        healing.update(id, State::Healed, "");
+        healing.rewind(1_000);
+        let healing = Healing::open(dir.path()).unwrap();
+        for (now_ms, is_kept) in [(999, true), (1_049, true), (1_050, false)] {
+            healing.rewind(now_ms);
+            healing.sweep(now_ms, |_| 50, u64::MAX);
+            assert_eq!(kept.exists(), is_kept, "at {now_ms}: {:?}", healing.records());
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Watches this node's clock: reports jumps, saves the last time, and takes back times of the metadata that lie ahead.
+//! Watches this node's clock: reports jumps, saves the last time, and takes back stored times that lie ahead.
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -59,6 +59,7 @@ fn report(ahead_s: i64) {
 }
 
 async fn rewind(context: &NodeContext, now_ms: u64) {
+    context.healing.rewind(now_ms);
     let leads = context.meta.get().is_some_and(|meta| meta.group.leads());
     if leads && MetaState::clone(&context.meta()).rewind_times(now_ms) {
         let command = Command::RewindTimes { now_ms };
