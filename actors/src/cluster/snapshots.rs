@@ -151,6 +151,8 @@ fn link_blocks(from: &Path, to: &Path, manifest: &Manifest, is_there: impl Fn(&s
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::clock::unix_ms;
+    use crate::host::clock_skew::ClockSkew;
     use trine_store::model::Signal;
     use trine_store::shard::BlockEntry;
 
@@ -183,5 +185,20 @@ mod tests {
         files.sort();
         assert_eq!(files, ["a", "b"]);
         assert_eq!(Manifest::decode(&fs::read(to.join(MANIFEST_FILE)).unwrap()).unwrap().blocks, manifest.blocks);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_of_the_future_ages_by_the_running_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let clocks = ClockSkew::new(600_000, dir.path());
+        let snapshot = dir.path().join("s");
+        fs::create_dir(&snapshot).unwrap();
+        let tomorrow = UNIX_EPOCH + Duration::from_millis(unix_ms() + 86_400_000);
+        fs::File::open(&snapshot).unwrap().set_modified(tomorrow).unwrap();
+        for is_kept in [true, false] {
+            tokio::time::advance(Duration::from_secs(2)).await;
+            remove_older(dir.path(), |made_ms| clocks.age_ms(made_ms) > 3_000).unwrap();
+            assert_eq!(snapshot.exists(), is_kept);
+        }
     }
 }

@@ -115,8 +115,7 @@ impl Scrubber {
         loop {
             ticks.tick().await;
             last_ms = Some(self.progress().finished_unix_ms).filter(|ms| *ms > 0).unwrap_or(last_ms);
-            // A time in the future says nothing, and the next scrub replaces it.
-            if unix_ms().abs_diff(last_ms) >= interval_ms && self.context.ready().is_ok() {
+            if last::is_due(last_ms, unix_ms(), interval_ms) && self.context.ready().is_ok() {
                 self.start(true);
             }
             job.succeed();

@@ -18,6 +18,11 @@ pub(super) fn save(data_dir: &Path, unix_ms: u64) -> io::Result<()> {
     std::fs::rename(&temporary, data_dir.join(FILE))
 }
 
+/// Whether the next scrub is due. A time far in the future says nothing, and that scrub replaces it.
+pub(super) fn is_due(last_ms: u64, now_ms: u64, interval_ms: u64) -> bool {
+    now_ms.abs_diff(last_ms) >= interval_ms
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -32,5 +37,11 @@ mod tests {
             std::fs::write(dir.path().join(FILE), text).unwrap();
             assert_eq!(load(dir.path()), None, "{text:?}");
         }
+    }
+
+    #[test]
+    fn a_time_in_the_future_delays_a_scrub_by_less_than_two_intervals() {
+        let wait_ms = |last_ms| (0..100).find(|wait_ms| is_due(last_ms, 100 + wait_ms, 10));
+        assert_eq!([90, 100, 109, 110, u64::MAX].map(wait_ms), [0, 10, 19, 0, 0].map(Some));
     }
 }

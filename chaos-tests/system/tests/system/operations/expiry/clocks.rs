@@ -3,7 +3,8 @@ use std::process::Command;
 
 use serde_json::json;
 use tempfile::TempDir;
-use trine_test_kit::{Cluster, ClusterBuilder, binary, now_ms, output_of, until};
+use trine_test_kit::mock::reply;
+use trine_test_kit::{Cluster, ClusterBuilder, Mock, binary, now_ms, output_of, until};
 
 use super::{DAY_S, TIMEOUT, let_expiry_run, push, start, until_lines, until_notified};
 use crate::backup::{document, trine};
@@ -202,4 +203,49 @@ async fn a_node_with_a_wrong_clock_leads_nothing() {
     clocks[wrong].set(0);
     until_notified(&cluster.nodes[wrong].http, AHEAD, false).await;
     assert_eq!(document(&cluster, "admin expiry").await["nodes"][wrong]["jump_s"], 0);
+}
+
+#[tokio::test]
+async fn keeping_and_forwarding_come_back_from_the_future() {
+    let clock = Clock::new();
+    let receiver = Mock::start(|_| reply(204, &[], ""));
+    let file = clock.0.path().join("prometheus.yml");
+    let config = json!({"remote_write": [{"url": receiver.url, "queue_config": {"batch_send_deadline": "1s"}}]});
+    std::fs::write(&file, config.to_string()).unwrap();
+    // A new cluster believes its first clock.
+    clock.set(DAY_S);
+    let cluster = start(clock.nodes(1).settings(&[&format!("prometheus.config_file={file:?}")])).await;
+    let http = &cluster.http;
+    trine(&cluster, "admin settings set remote_write.delay=2s", 0, &[]).await;
+    trine(&cluster, "keep add errors --traces {status=error} --no-wait", 0, &[]).await;
+    let group = json!({"name": "g", "interval": "1s", "rules": [{"record": "r", "expr": "vector(1)"}]});
+    http.post("/prometheus/config/v1/rules/n", &[], group.to_string().into()).await.success().unwrap();
+    until_kept_and_forwarded(&cluster, DAY_S).await;
+
+    clock.set(0);
+    until_notified(http, "has jumped", true).await;
+    trine(&cluster, "admin expiry confirm-time", 0, &[]).await;
+    until_kept_and_forwarded(&cluster, 0).await;
+}
+
+/// Waits until the keep rule has come near the clock's time, and the receiver has taken further samples.
+async fn until_kept_and_forwarded(cluster: &Cluster, ahead_s: i64) {
+    until(&format!("a position {ahead_s} s ahead"), TIMEOUT, || async {
+        let list = document(cluster, "keep list").await;
+        let copied_s = list["rules"][0]["copied_until_ms"].as_i64().unwrap_or(0) / 1000;
+        if copied_s.abs_diff(now_ms() / 1000 + ahead_s) < 7_200 { Ok(()) } else { Err(list.to_string()) }
+    })
+    .await;
+    let before = forwarded(cluster).await;
+    until(&format!("forwarded samples {ahead_s} s ahead"), TIMEOUT, || async {
+        let sent = forwarded(cluster).await;
+        if sent > before { Ok(()) } else { Err(format!("still {sent}")) }
+    })
+    .await;
+}
+
+async fn forwarded(cluster: &Cluster) -> f64 {
+    let page = cluster.http.get("/metrics", &[]).await.text();
+    let lines = page.lines().filter(|line| line.starts_with("prometheus_remote_storage_samples_total"));
+    lines.map(|line| line.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()).sum()
 }
