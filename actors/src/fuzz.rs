@@ -183,6 +183,8 @@ fn logs() -> [Vec<Command>; 2] {
         Command::ConfigureNode { node: 1, options: meta::NodeOptions::default() },
         Command::SetLeaders { leaders: [(0, 1)].into() },
         Command::UseNewDefaults,
+        Command::SetMaintenance { node: 9, until_ms: 1 << 40, beside: BTreeSet::new() },
+        Command::RewindTimes { now_ms: 5 },
         Command::ChangeSavings {
             tenant: "t".to_owned(),
             change: Change::AddKeep(KeepRule { name: "n".to_owned(), traces: "{}".to_owned(), ..KeepRule::default() }),

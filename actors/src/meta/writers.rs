@@ -143,6 +143,7 @@ impl MetaState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::meta::{Export, RestoreRoute, decode_export, encode_export};
 
     fn ticket(writers: &mut Writers, process: u64, nonce: u64) -> Ticket {
         writers.issue(process, nonce);
@@ -184,5 +185,18 @@ mod tests {
         meta.change_writers(WritersChange::Resume { history: 1, round: None });
         meta.change_writers(halt());
         assert_eq!((meta.is_halted(), meta.backups.due(5_000)), (false, Some("/b")));
+    }
+
+    #[test]
+    fn the_route_of_a_restore_keeps_its_bytes_behind_the_writers() {
+        let route =
+            RestoreRoute { base: "a".into(), base_ms: 2, next: Some("b".into()), ends: [(3, 4)].into(), ceiling_ms: 5 };
+        let state = MetaState { level: Level::FOURTH, restore_route: Some(route), ..MetaState::default() };
+        let export = Export { state, ..Export::default() };
+        let bytes = encode_export(&export);
+        // Five empty fields of the writers come first, and the hash last.
+        let section = b"\0\0\0\0\0\x01\x01a\x02\x01\x01b\x01\x03\x04\x05";
+        assert!(bytes[..bytes.len() - 32].ends_with(section), "{bytes:?}");
+        assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 }
