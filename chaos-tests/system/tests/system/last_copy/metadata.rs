@@ -136,3 +136,29 @@ async fn empty_nodes_found_no_cluster_beside_the_last_copy() {
     site.spawn_all(&binary());
     site.write().await;
 }
+
+#[tokio::test]
+async fn backups_resume_after_a_recovery_from_an_older_export() {
+    let mut site = Site::with_data(1, &binary()).await;
+    add_token(&site, 0);
+    let backup = format!("backup create --to {}", site.dir.path().join("backups").display());
+    let export = site.dir.path().join("export");
+    site.run(&backup);
+    site.run(&format!("admin export-metadata --output {}", export.display()));
+    // The folder gets a ticket that the export lacks.
+    site.run(&backup);
+    site.kill_all();
+    fs::remove_dir_all(site.path(0, "meta")).unwrap();
+    fs::remove_file(site.path(0, "metadata.spare")).unwrap();
+    site.recover(0, &format!("--from {}", export.display()));
+    site.spawn(0);
+    site.write().await;
+
+    let refused = site.command(&backup).output().unwrap();
+    assert!(!refused.status.success() && format!("{refused:?}").contains("trine backup resume"), "{refused:?}");
+    site.wait_text(0, "/metrics", "trine_backup_halted 1\n").await;
+    site.run(&format!("backup resume --confirm-cluster {}", site.identity(0, "cluster")));
+    site.run(&backup);
+    let verified = site.run("backup verify");
+    assert!(verified.contains("no damage"), "{verified}");
+}

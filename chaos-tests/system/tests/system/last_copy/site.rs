@@ -82,7 +82,13 @@ impl Site {
 
     /// Runs a command of today's binary against the first node.
     pub(super) fn run(&self, line: &str) -> String {
-        output_of(Command::new(binary()).args(line.split_whitespace()).env("TRINE_URL", self.nodes[0].url()))
+        output_of(&mut self.command(line))
+    }
+
+    pub(super) fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(binary());
+        command.args(line.split_whitespace()).env("TRINE_URL", self.nodes[0].url());
+        command
     }
 
     /// Recovers the metadata as the manual says, with the id that the first run prints.
