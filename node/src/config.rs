@@ -270,6 +270,7 @@ mod tests {
                 "colour=red",
                 ["`colour` in --set: unknown key", "the sections are access, cluster, compaction, ha, limits"],
             ),
+            ("storage=red", ["`storage`", "the value is not a section with keys"]),
             ("nod.name=red", ["`nod` in --set: unknown key", "docs/config.md"]),
             ("cluster.shards=many", ["`cluster.shards`", "string \"many\" is not a whole number, 0 or more"]),
             ("cluster.shards=-4", ["`cluster.shards`", "`-4` is not a whole number, 0 or more"]),

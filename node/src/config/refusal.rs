@@ -64,6 +64,7 @@ fn plain(expected: &str) -> &str {
         "a sequence" => "a list like [\"a:1\", \"b:1\"]",
         "a string" => "a text in quotes",
         "path string" => "a path",
+        other if other.starts_with("struct ") => "a section with keys",
         other => other,
     }
 }
