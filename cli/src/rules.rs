@@ -184,7 +184,7 @@ struct File {
 /// Reads a rule file for a node. The error has a line for each error of the file.
 fn read_for_node(path: &Path, language: RulesLanguage) -> Result<File, Error> {
     let name = path.display().to_string();
-    let read = read(path, language, ReadOptions::default())?;
+    let read = read(path, language, ReadOptions { ignore_filters: true, ..ReadOptions::default() })?;
     let (language, groups) = read.map_err(|errors| located(path, &errors))?;
     let text = yaml::write(&BTreeMap::from([("groups", groups)])).map_err(|error| located(path, &[error]))?;
     Ok(File { name, language: if language == Language::PromQl { "promql" } else { "logql" }, text })

@@ -221,7 +221,9 @@ impl Ruler {
     async fn backfill(self: &Arc<Self>, id: &str, backfill: &Backfill) -> Option<(u64, Vec<String>)> {
         let tenant: Arc<str> = backfill.tenant.as_str().into();
         let language = if backfill.language == LOGQL { Language::LogQl } else { Language::PromQl };
-        let groups = match read_file(&backfill.rules, language, ReadOptions::default()) {
+        // The request was checked by the setting of its time.
+        let options = ReadOptions { ignore_filters: true, ..ReadOptions::default() };
+        let groups = match read_file(&backfill.rules, language, options) {
             Ok(groups) => groups,
             Err(errors) => return Some((0, errors.iter().map(ToString::to_string).collect())),
         };

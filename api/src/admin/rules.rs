@@ -126,7 +126,7 @@ fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]
         RulesLanguage::Promql => Language::PromQl,
         RulesLanguage::Logql => Language::LogQl,
     };
-    let groups = groups(body, language)?;
+    let groups = groups(api, body, language)?;
     let rules = groups.iter().flat_map(|group| &group.rules).map(|rule| (language, rule.name(), &*rule.expr));
     let warning = dropped::of_rules(api, &tenant, rules, (start_ms, end_ms));
     let events = api.rules().backtest(&tenant, (language, groups), (start_ms, end_ms))?;
@@ -164,10 +164,12 @@ fn while_progressing(
 }
 
 /// Groups of a rule file. The error lists all that is wrong, with lines.
-pub(super) fn groups(body: &[u8], language: Language) -> Result<Vec<Group>, ApiError> {
+pub(super) fn groups(api: &Api, body: &[u8], language: Language) -> Result<Vec<Group>, ApiError> {
     let text = yaml::decode(body.to_vec()).map_err(|error| ApiError::BadRequest(error.to_string()))?;
-    read_file(&text, language, ReadOptions::default()).map_err(|errors| {
-        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        ApiError::BadRequest(errors.join("\n"))
-    })
+    read_file(&text, language, ReadOptions { ignore_filters: !api.has_filters(), ..ReadOptions::default() }).map_err(
+        |errors| {
+            let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            ApiError::BadRequest(errors.join("\n"))
+        },
+    )
 }

@@ -8,7 +8,7 @@ use trine_query::logql::{check_storable, parse_selector};
 use trine_store::limits::{DeleteSeries, StreamAge, StreamRules};
 
 use super::document::{DocumentError, each, from_json, from_value};
-use super::{Setting, SettingValue, SettingsRows};
+use super::{Setting, SettingError, SettingValue, SettingsChange, SettingsRows};
 use crate::config::retention_periods::{RulesByTenant, rank};
 
 #[derive(Deserialize)]
@@ -41,12 +41,22 @@ pub(super) fn read_all(json: &str) -> Result<Vec<StreamAge>, DocumentError> {
 fn read(rule: Value) -> Result<(i64, StreamAge), DocumentError> {
     let written: Written = from_value(rule)?;
     let matchers = check_storable(&written.selector).and_then(|()| parse_selector(&written.selector));
-    let matchers = matchers.and_then(|all| refuse_in(&all, "a rule of retention").map(|()| all));
     let matchers = matchers.map_err(|error| shape(format!("selector: {error}")))?;
     if matchers.len() > DeleteSeries::MATCHERS_MAX {
         return Err(shape(format!("a selector may have {} matchers", DeleteSeries::MATCHERS_MAX)));
     }
     Ok((written.priority, StreamAge { matchers, kept_ms: written.kept_ms()? }))
+}
+
+impl SettingsChange {
+    /// Fails if a new rule of retention has a filter across signals. In stored rules, these names are plain labels.
+    pub fn refuse_filters(&self) -> Result<(), SettingError> {
+        let setting = Setting::LogsStreamRetention;
+        let documents = self.rows().filter_map(|(_, values)| values.get(&setting)?.as_ref()?.text());
+        let mut rules = documents.flat_map(|json| read_all(json).unwrap_or_default());
+        let checked = rules.try_for_each(|rule| refuse_in(&rule.matchers, "a rule of retention"));
+        checked.map_err(|error| SettingError::Document { setting, mistake: shape(format!("selector: {error}")) })
+    }
 }
 
 impl SettingsRows {
@@ -110,7 +120,7 @@ impl SettingsRows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::{SettingsChange, SettingsTable, import_limits};
+    use crate::meta::{SettingsTable, import_limits};
 
     const DAY_MS: u64 = 86_400_000;
     const NAME: &str = "logs.retention_stream";
@@ -166,5 +176,13 @@ mod tests {
             let refusal = SettingsChange::parse(None, [(NAME, rules)]).unwrap_err().to_string();
             assert!(refusal.contains(part), "{refusal}");
         }
+    }
+
+    #[test]
+    fn a_stored_rule_takes_a_reserved_name_for_a_label() {
+        let reserved = change(None, "7d", r#"[{selector: '{__logql__="x"}', period: 1d}]"#);
+        assert_eq!(SettingsRows::default().with(&reserved).stream_rules()[""].len(), 2);
+        assert!(reserved.refuse_filters().is_err());
+        change(None, "7d", r#"[{selector: '{a="x"}', period: 1d}]"#).refuse_filters().unwrap();
     }
 }

@@ -95,6 +95,9 @@ async fn a_wrong_or_forbidden_filter_gets_advice() {
     }
     let tail = trine(cluster.first(), &["tail", &selector]).output().unwrap();
     assert!(String::from_utf8_lossy(&tail.stderr).contains("not allowed in a tail"), "{tail:?}");
+    let retention = format!("logs.retention_stream=[{{selector: '{selector}', period: forever}}]");
+    let refused = trine(cluster.first(), &["admin", "settings", "set", &retention]).output().unwrap();
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("not allowed in a rule of retention"), "{refused:?}");
 
     set(&cluster, "default", json!({"logs.required_labels": "team", "traces.max_search_duration": "1m"})).await;
     refuses("default", METRICS, &selector, "missing required matchers [team]").await;
@@ -139,6 +142,11 @@ async fn reserved_names_are_plain_labels_while_filters_are_off() {
         std::fs::write(&file, format!("groups: [{{name: g, rules: [{{record: r, expr: 'p{{{name}=`x`}}'}}]}}]"))
             .unwrap();
         run(&["rules", "load", file.to_str().unwrap()]);
+        run(&["rules", "backfill", file.to_str().unwrap(), "--start=-5m", "--dry-run"]);
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("record", "alert")).unwrap();
+        run(&["rules", "backtest", file.to_str().unwrap(), "--start=-5m"]);
+        let retention = format!("logs.retention_stream=[{{selector: '{{{name}=`x`}}', period: forever}}]");
+        run(&["admin", "settings", "set", &retention]);
         run(&["delete", "logs", &format!("{{{name}=`x`}}"), "--dry-run"]);
     }
 }
