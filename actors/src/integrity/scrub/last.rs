@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn a_time_in_the_future_delays_a_scrub_by_less_than_two_intervals() {
-        let wait_ms = |last_ms| (0..100).find(|wait_ms| is_due(last_ms, 100 + wait_ms, 10));
+        let wait_ms = |last_ms| (0..100_u64).find(|&wait_ms| is_due(last_ms, 100 + wait_ms, 10));
         assert_eq!([90, 100, 109, 110, u64::MAX].map(wait_ms), [0, 10, 19, 0, 0].map(Some));
     }
 }
