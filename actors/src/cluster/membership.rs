@@ -54,7 +54,6 @@ fn advice(name: &str, is_alive: bool) -> String {
 }
 
 /// A node whose address or version has changed says so through the metadata group's leader.
-/// `warned` is the time of the last warning.
 pub(super) async fn update_own_record(context: &NodeContext) -> Result<(), Failure> {
     let Ok(own) = super::boot::own_record(context) else { return Ok(()) };
     let known = context.meta().nodes.get(&own.id).cloned();
