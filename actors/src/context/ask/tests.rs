@@ -1,5 +1,6 @@
 //! Scripted nodes in virtual time. Their questions answer by themselves, so no connection is made.
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
@@ -96,6 +97,44 @@ async fn each_node_has_its_own_reply_or_error() {
         matches!(replies[..], [(FROZEN, Err(PeerError::Late)), (LEADER, Ok(_)), (4, Err(PeerError::NoAddress { .. }))]),
         "{replies:?}"
     );
+}
+
+/// Asks from node `me`. Members 4 to 6 have no address, and 6 is drained. Also returns whether `me` has acted.
+async fn ask_all(me: u64) -> (Vec<String>, bool) {
+    let (mut context, _dir) = context();
+    context.identity.get_mut().unwrap().node_id = me;
+    let meta = Arc::get_mut(&mut context.empty_meta).unwrap();
+    for id in [LEADER, FROZEN, 4, 5, 6] {
+        let text = || format!("n{id}");
+        let node = NodeRecord { id, name: text(), rpc: text(), http: text(), zone: text(), version: text() };
+        meta.nodes.insert(id, node);
+    }
+    meta.retiring.insert(6);
+    let mut has_acted = false;
+    let own = async {
+        has_acted = true;
+        proto::DeleteReply { shards_done: vec![7], ..Default::default() }
+    };
+    let replies = context.ask_all(&Work(vec![1]), own).await;
+    let lines = by_name(replies).into_iter().map(|(name, reply)| match reply {
+        Ok(reply) => format!("{name} {:?}", reply.shards_done),
+        Err(error) => format!("{name} {error}"),
+    });
+    (lines.collect(), has_acted)
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_silent_member_is_named_unless_it_is_drained() {
+    let (lines, _) = ask_all(4).await;
+    assert_eq!(lines, ["n2 [1]", "n3 did not answer in time", "n4 [7]", "n5 its address is not known"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drained_asker_acts_and_one_that_is_no_member_does_not() {
+    let (lines, has_acted) = ask_all(6).await;
+    assert!(has_acted && lines.len() == 5 && lines[4] == "n6 [7]", "acted: {has_acted}; {lines:?}");
+    let (lines, has_acted) = ask_all(8).await;
+    assert!(!has_acted && lines.len() == 4, "acted: {has_acted}; {lines:?}");
 }
 
 #[tokio::test]
