@@ -14,7 +14,9 @@ use trine_api::{ApiConfig, server};
 use crate::client::{Client, now_ns};
 use crate::prom_corpus::files;
 
-/// Names in the paths of routes, and the service that is not declared by a path.
+/// A name in the path of a route.
+const PARAMETER: &str = r"\{[^}]*\}";
+/// The service that is not declared by a path.
 const SERVICES: [&str; 1] = ["/tempopb.StreamingQuerier/Search"];
 
 /// Paths of all routes, as the code declares them. New ones take part by themselves.
@@ -22,7 +24,7 @@ pub(crate) fn paths() -> BTreeSet<String> {
     let mut sources = Vec::new();
     files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), ".rs", &mut sources);
     let declared = Regex::new(r#"(?:\.route\(|ruler::routes\(|utoipa::path\(\s*\w+,\s*path =)\s*"(/[^"]*)""#).unwrap();
-    let parameter = Regex::new(r"\{[^}]*\}").unwrap();
+    let parameter = Regex::new(PARAMETER).unwrap();
     let of = |text: &str| -> Vec<String> {
         let text = text.split("#[cfg(test)]").next().unwrap();
         declared.captures_iter(text).map(|found| parameter.replace_all(&found[1], "x").into_owned()).collect()
@@ -80,11 +82,9 @@ async fn each_route_asks_for_the_right_that_it_declares() {
     let paths = paths();
     assert!(paths.len() > 100, "{paths:?}");
     let document = Client::new().get("/admin/v1/openapi.json").await.json();
+    let parameter = Regex::new(PARAMETER).unwrap();
     for path in document["paths"].as_object().unwrap().keys() {
-        assert!(
-            paths.contains(&path.replace("{id}", "x").replace("{name}", "x")),
-            "{path} was not found in the sources"
-        );
+        assert!(paths.contains(&*parameter.replace_all(path, "x")), "{path} was not found in the sources");
     }
     let routers = [server::main_router, server::loki_router, server::mimir_router].map(|port| client.on(port).router);
     for path in &paths {

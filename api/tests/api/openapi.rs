@@ -4,6 +4,7 @@ use std::path::Path;
 
 use regex::Regex;
 use serde_json::{Value, json};
+use trine_api::ApiConfig;
 
 use crate::client::{Client, JSON};
 use crate::prom_corpus::files;
@@ -114,7 +115,7 @@ fn differences(document: &Value, schema: &Value, value: &Value, place: &str) -> 
 
 #[tokio::test]
 async fn answers_fit_their_schemas() {
-    let client = Client::new();
+    let client = Client::with(ApiConfig { admin_api: true, ..ApiConfig::default() });
     let document = document().await;
     // The changes come first, so that the lists have rows.
     let mut requests = vec![
