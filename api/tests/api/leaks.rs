@@ -77,6 +77,12 @@ fn target(paths: &[String], rng: &mut StdRng) -> String {
     let name = NAMES.choose(rng).unwrap();
     let (start, end) = (NOW_S - rng.random_range(1..5000), NOW_S + rng.random_range(1..50));
     let more = ["", "&limit=1", "&stats=all", "&nocache=1", "&tenant=b", "&X-Scope-OrgID=b"].choose(rng).unwrap();
+    // Explain needs exactly one subject, and refuses `label`.
+    if path == "/trine/v1/explain" {
+        let subjects = [("promql", &PROMQL[..]), ("logql", &LOGQL[..]), ("traceql", &TRACEQL[..])];
+        let (subject, queries) = subjects.choose(rng).unwrap();
+        return format!("{path}?{subject}={}&start={start}&end={end}{more}", enc(queries.choose(rng).unwrap()));
+    }
     format!(
         "{path}?query={expression}&q={expression}&match[]={expression}&selector={expression}&metric={name}&label={name}&start={start}&end={end}&time={NOW_S}&step=60{more}"
     )
