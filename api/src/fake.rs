@@ -143,6 +143,8 @@ pub struct Cluster {
     /// Deletions so far.
     pub deleted: Mutex<Vec<Deletion>>,
     pub deleted_traces: Mutex<Vec<FoundTraces>>,
+    /// The tenant that a deletion locks.
+    pub locked: Mutex<Option<String>>,
     pub rules: StoredRules,
     pub savings: StoredSavings,
     /// Amount that tenants may still send; a request passes while it is not negative. `None`: no limit.
@@ -175,6 +177,7 @@ impl Cluster {
             troubles: Mutex::default(),
             deleted: Mutex::default(),
             deleted_traces: Mutex::default(),
+            locked: Mutex::default(),
             rules: StoredRules::default(),
             savings: StoredSavings::default(),
             allowance: Mutex::default(),
@@ -366,8 +369,8 @@ impl Usage for Cluster {
 }
 
 impl Health for Cluster {
-    fn is_deleted(&self, _tenant: &str) -> bool {
-        false
+    fn is_deleted(&self, tenant: &str) -> bool {
+        self.locked.lock().unwrap().as_deref() == Some(tenant)
     }
 
     fn ready(&self) -> Result<(), String> {

@@ -220,6 +220,10 @@ impl Ruler {
     /// Writes the missing results. Returns the number of samples and what went wrong; `None` if the operation does not go on here.
     async fn backfill(self: &Arc<Self>, id: &str, backfill: &Backfill) -> Option<(u64, Vec<String>)> {
         let tenant: Arc<str> = backfill.tenant.as_str().into();
+        // It would delete results that it cannot write anew, and a cancellation of the deletion would lack them.
+        if self.context.meta().tenant_deletions.refuses_writes(&tenant) {
+            return Some((0, vec![format!("the tenant {tenant:?} is deleted; see `trine delete tenants`")]));
+        }
         let language = if backfill.language == LOGQL { Language::LogQl } else { Language::PromQl };
         // The request was checked by the setting of its time.
         let options = ReadOptions { ignore_filters: true, ..ReadOptions::default() };

@@ -55,6 +55,7 @@ async fn cardinality(Known(node): Known, Query(params): Query<CardinalityParams>
     let (names, left_out) = match &params.tenant {
         Some(tenant) => {
             check_name(tenant)?;
+            node.api.check_not_deleted(tenant)?;
             (vec![tenant.clone()], 0)
         }
         None => tenants(&node.api).await,
@@ -72,6 +73,7 @@ async fn tenants(api: &Api) -> (Vec<String>, u64) {
     let ledger = api.accounts().ledger().await;
     let metrics = ledger.facts.into_iter().filter(|row| row.signal == "metrics" && !row.tenant.is_empty());
     let mut rows: Vec<(u64, String)> = metrics.map(|row| (row.applied.max(row.received), row.tenant)).collect();
+    rows.retain(|(_, name)| !api.health().is_deleted(name));
     rows.sort_by_key(|(samples, name)| (Reverse(*samples), name.clone()));
     let left_out = rows.len().saturating_sub(TENANTS_MAX) as u64;
     (rows.into_iter().take(TENANTS_MAX).map(|(_, name)| name).collect(), left_out)

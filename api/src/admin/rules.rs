@@ -117,6 +117,7 @@ fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]
         let reason = format!("a backtest shows data: the token {name:?} also needs the scope read for {tenant:?}");
         return Err(ApiError::Forbidden(reason));
     }
+    api.check_not_deleted(&tenant)?;
     let end_ms = end_unix_ms.unwrap_or_else(|| api.now_ms());
     if start_ms < 0 || start_ms > end_ms {
         let reason = format!("start_unix_ms must be from 0 to the end, {end_ms}; got {start_ms}");

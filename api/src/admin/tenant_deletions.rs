@@ -99,8 +99,8 @@ fn stored(ledger: &AdminLedger, tenant: &str) -> AdminTenantContents {
 /// Cancels the deletion of a tenant, which then has all its data, rules, views, settings and tokens.
 #[utoipa::path(
     post,
-    path = "/admin/v1/tenant-deletions/{tenant}/cancel",
-    params(("tenant" = String, Path, description = "name of the tenant")),
+    path = "/admin/v1/tenant-deletions/{name}/cancel",
+    params(("name" = String, Path, description = "name of the tenant")),
     responses(
         (status = 200, body = Object),
         (status = 404, description = "no deletion locks the tenant"),
@@ -108,16 +108,16 @@ fn stored(ledger: &AdminLedger, tenant: &str) -> AdminTenantContents {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-async fn cancel_tenant_deletion(Known(node): Known, Path(tenant): Path<String>) -> Answer<serde_json::Value> {
-    node.admin.cancel_tenant_deletion(&tenant).await?;
+async fn cancel_tenant_deletion(Known(node): Known, Path(name): Path<String>) -> Answer<serde_json::Value> {
+    node.admin.cancel_tenant_deletion(&name).await?;
     Ok(Json(serde_json::json!({})))
 }
 
 /// Frees the name of a removed tenant for a new, empty one.
 #[utoipa::path(
     post,
-    path = "/admin/v1/tenant-deletions/{tenant}/release",
-    params(("tenant" = String, Path, description = "name of the tenant")),
+    path = "/admin/v1/tenant-deletions/{name}/release",
+    params(("name" = String, Path, description = "name of the tenant")),
     responses(
         (status = 200, body = Object),
         (status = 404, description = "no deletion locks the tenant"),
@@ -125,7 +125,7 @@ async fn cancel_tenant_deletion(Known(node): Known, Path(tenant): Path<String>) 
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-async fn release_tenant(Known(node): Known, Path(tenant): Path<String>) -> Answer<serde_json::Value> {
-    node.admin.release_tenant(&tenant).await?;
+async fn release_tenant(Known(node): Known, Path(name): Path<String>) -> Answer<serde_json::Value> {
+    node.admin.release_tenant(&name).await?;
     Ok(Json(serde_json::json!({})))
 }

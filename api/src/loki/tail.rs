@@ -121,7 +121,7 @@ impl Follower {
         let reason = tokio::select! {
             Err(error) = self.follow(&mut tail) => Some(error.to_string()),
             reason = self.send(&mut sink) => reason,
-            Err(error) = self.watch_token() => Some(error.to_string()),
+            Err(error) = self.watch_access() => Some(error.to_string()),
             () = sleep(DURATION_MAX) => Some("reached tail max duration limit".to_owned()),
             () = closed(source) => None,
             // Grafana connects again only if the connection ends without a reason.
@@ -183,10 +183,11 @@ impl Follower {
         }
     }
 
-    async fn watch_token(&self) -> Result<Infallible, ApiError> {
+    async fn watch_access(&self) -> Result<Infallible, ApiError> {
         loop {
             sleep(PING).await;
             access::may_still_read(&self.api, &self.headers, self.certified.as_ref())?;
+            self.api.check_not_deleted(&self.tenant)?;
         }
     }
 }

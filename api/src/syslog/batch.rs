@@ -84,6 +84,7 @@ impl Batch {
             return Err(ApiError::NotReady { reason: READING_TOKENS.to_owned() });
         }
         let tenant = tenant_without_credentials(api, tenant.cloned())?;
+        api.check_not_deleted(&tenant)?;
         check_rate(api, &tenant, (Signal::Logs, Piece::First))?;
         let mut cutoffs_ns = BTreeMap::new();
         // Each of the two writes may have to wait for its slots first.

@@ -257,3 +257,35 @@ async fn the_openapi_document_describes_credentials() {
         assert!(methods.as_object().unwrap().values().all(|call| call["responses"]["401"].is_object()), "{path}");
     }
 }
+
+#[tokio::test]
+async fn only_the_scope_admin_deletes_a_tenant() {
+    let client = Client::new();
+    client.api.set_access(table(AccessMode::Required));
+    // The request has no body, and no tenant is locked.
+    for (rest, of_admin) in [("", 400), ("/a/cancel", 404), ("/a/release", 404)] {
+        let path = format!("/admin/v1/tenant-deletions{rest}");
+        for (token, status) in [("deleter", 403), ("writer", 403), ("admin", of_admin)] {
+            assert_eq!(asked(&client.router, &Method::POST, &path, Some(token)).await, status, "{path} {token}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_lock_of_a_deleted_tenant_applies_to_each_kind_of_route() {
+    let client = Client::new();
+    for (method, path) in [
+        (Method::GET, "/api/v1/labels"),
+        (Method::POST, "/api/v1/write"),
+        (Method::POST, "/opentelemetry.proto.collector.trace.v1.TraceService/Export"),
+        (Method::POST, "/trine/v1/backtest?start_unix_ms=2&end_unix_ms=1"),
+        (Method::POST, "/admin/v1/rules/backtest?tenant=a&start_unix_ms=-1"),
+        (Method::GET, "/admin/v1/cardinality?tenant=a"),
+    ] {
+        for locked in ["a", "ab"] {
+            *client.cluster.locked.lock().unwrap() = Some(locked.to_owned());
+            let status = asked(&client.router, &method, path, None).await;
+            assert_eq!(status == 403, locked == "a", "{path} answers {status} while {locked} is locked");
+        }
+    }
+}

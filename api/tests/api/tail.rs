@@ -156,3 +156,12 @@ async fn a_tail_ends_with_its_token_and_takes_no_cookie_from_other_pages() {
     let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail goes on") };
     assert_eq!((u16::from(close.code), &*close.reason), (1011, "the token is not known; it may have been revoked"));
 }
+
+#[tokio::test]
+async fn a_tail_ends_with_the_deletion_of_its_tenant() {
+    let served = Served::new().await;
+    let mut socket = served.open(TAIL, &enc(r#"{app="x"}"#), &[]).await.unwrap();
+    *served.client.cluster.locked.lock().unwrap() = Some("default".to_owned());
+    let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail goes on") };
+    assert!(close.reason.contains("is deleted"), "{close:?}");
+}
