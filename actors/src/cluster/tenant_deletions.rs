@@ -5,7 +5,7 @@ use trine_protocol::deletions::{Copies, id_text};
 use super::upgrade::{UpgradeError, unfinished};
 use super::{Cluster, Erasure};
 use crate::host::level::Level;
-use crate::meta::{self, Command, MetaState, Setting, TenantChange, TenantDeletion, TenantState};
+use crate::meta::{self, Command, MetaState, Setting, TenantChange, TenantDeletion, TenantState, Work};
 
 /// Failure to delete a tenant, or to end its lock.
 #[derive(Debug, thiserror::Error)]
@@ -100,6 +100,8 @@ impl Cluster {
         let has_patterns = meta.tokens.iter().flat_map(|token| &token.tenants).any(|name| name.contains('*'));
         let has_requests = meta.line_deletes.requests().iter().any(|request| request.tenant == tenant);
         let has_spreads = meta.places.spreads.iter().any(|row| row.tenant == tenant);
+        let mut operations = meta.balance.open.iter().chain(&meta.balance.past);
+        let has_backfills = operations.any(|one| matches!(&one.work, Work::Backfill(own) if own.tenant == tenant));
         let all = [
             (true, "the tenant's name and counts in the ledger, the audit trail and the nodes' own telemetry"),
             (true, "its former rules, views and settings in the files of the metadata, until these are rewritten"),
@@ -115,6 +117,7 @@ impl Cluster {
             ),
             (has_patterns, "tokens with a pattern that fits the name; they count again once you release it"),
             (has_requests, "the queries and trace ids of its earlier deletions, which restores need"),
+            (has_backfills, "the rules of its backfills, in the history of operations"),
             (has_spreads, "the labels of its spread log streams; see `trine admin spread`"),
         ];
         all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()

@@ -199,8 +199,8 @@ worded! {
             "the removal of the tenant {tenant:?} has begun, and cannot be cancelled; restore a backup to get its data",
         TenantNotRemoved { tenant: String } =
             "the tenant {tenant:?} is not removed yet; wait until `trine delete tenants` shows that",
-        TenantHidesLines { tenant: String } =
-            "the tenant {tenant:?} has open deletions of logs or traces, which would hit new data; try again after their cancel windows",
+        TenantHasWork { tenant: String } =
+            "the tenant {tenant:?} has open deletions or backfills, which would hit new data; wait for their end, and cancel paused backfills",
         TenantDeletionsFull { open_max: usize, locked_max: usize } =
             "{open_max} deletions of tenants may be open, and {locked_max} names locked; wait for some, or release names",
         Splitting { shard: u32 } = "shard {shard} is being split; ask again in a moment",

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use trine_store::model::tenant::owner_of;
 
 use super::command::Reply;
+use super::operations::Work;
 use super::state::MetaState;
 use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
@@ -127,6 +128,12 @@ impl TenantDeletions {
         self.past.iter().any(|old| old.state == TenantState::Released && old.tenant == tenant && made_ms <= old.made_ms)
     }
 
+    /// The Unix ms at which the last earlier tenant of a name or companion has ended.
+    pub(crate) fn end_of_former_ms(&self, name: &str) -> Option<u64> {
+        let former = self.past.iter().rfind(|old| old.state == TenantState::Released && old.tenant == owner_of(name));
+        former.map(|old| old.due_ms)
+    }
+
     /// Adds the last known state of a deletion to the tables of an earlier time. Call it for the oldest one first.
     pub(crate) fn adopt(&mut self, later: &TenantDeletion, is_skipped: bool) {
         let anew = TenantDeletion::new(later.id, &later.tenant, later.made_ms, later.due_ms);
@@ -214,8 +221,6 @@ impl MetaState {
         use TenantState::{Cancelled, Cancelling, Locked, Opening, Released, Removed, Removing, Wiping};
         let tenant = deletion.tenant.clone();
         let is_wiped = self.nodes.keys().all(|node| !self.awaits_tenant_wipe(deletion, *node));
-        // Such a request would hide and remove data of the next tenant.
-        let hides = self.line_deletes.requests().iter().any(|r| owner_of(&r.tenant) == tenant && r.is_in_shards());
         let next = match (deletion.state, change) {
             // The tokens of a backup join the table only with the confirmation.
             (Locked, Finish(Locked)) if !self.is_unconfirmed() => Removing,
@@ -224,7 +229,7 @@ impl MetaState {
             (Opening, Finish(Opening)) => Removed,
             (Cancelling, Finish(Cancelling)) => Cancelled,
             (Locked, Cancel) => Cancelling,
-            (Removed, Release) if hides => return Err(Refusal::TenantHidesLines { tenant }),
+            (Removed, Release) if self.has_work_for(&tenant) => return Err(Refusal::TenantHasWork { tenant }),
             (Removed, Release) => Released,
             (Cancelling | Cancelled, Cancel) | (Released, Release) => return Ok(()),
             (_, Cancel) => return Err(Refusal::TenantRemovalBegun { tenant }),
@@ -243,6 +248,12 @@ impl MetaState {
         }
         Arc::make_mut(&mut self.tenant_deletions).set_state(deletion.id, next);
         Ok(())
+    }
+
+    /// Whether an open request or backfill would change the data of the next tenant of a name.
+    fn has_work_for(&self, tenant: &str) -> bool {
+        self.line_deletes.requests().iter().any(|request| owner_of(&request.tenant) == tenant && request.is_in_shards())
+            || self.balance.open.iter().any(|open| matches!(&open.work, Work::Backfill(own) if own.tenant == tenant))
     }
 
     /// Spread streams stay, because the places of lines must never change (P3).

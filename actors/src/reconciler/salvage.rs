@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::{info, warn};
 use trine_store::limits::LineTombstone;
+use trine_store::part::PartRef;
 use trine_store::shard::{ShardConfig, ShardState, remove_dir};
 
 use crate::context::NodeContext;
@@ -24,8 +25,8 @@ use crate::ingest::router::Router;
 use crate::integrity::ledger::NodeLedger;
 use crate::meta::{Aside, Command, LineDeletes, NodeRecord, decode, encode};
 use crate::rpc::proto;
-use crate::shard::directory;
 use crate::shard::retired_replica::{other, replay};
+use crate::shard::{directory, unit_of};
 
 /// Directory of the work, in the data directory.
 pub(crate) const WORK_DIR: &str = "salvage";
@@ -93,7 +94,7 @@ impl Salvage {
 
     /// The facts count as received by this node.
     async fn write(&self, part: Bytes) -> io::Result<()> {
-        let tenant = trine_store::part::PartRef::decode(&part).map_err(other)?.tenant;
+        let tenant = PartRef::decode(&part).map_err(other)?.tenant;
         // Within the cancel window the write fails, so the replica keeps its files and tries again.
         if self.context.meta().tenant_deletions.is_final(tenant) {
             return Ok(());
@@ -108,6 +109,16 @@ impl Salvage {
         }
     }
 
+    /// No deletion waits for a node that has left. So its part may belong to an earlier tenant of a released name.
+    async fn write_for_former_node(&self, part: Bytes) -> io::Result<()> {
+        let tenant = PartRef::decode(&part).map_err(other)?.tenant;
+        let Some(ended_ms) = self.context.meta().tenant_deletions.end_of_former_ms(tenant) else {
+            return self.write(part).await;
+        };
+        let Some(rest) = facts_since(&part, ended_ms)? else { return Ok(()) };
+        self.write(rest).await
+    }
+
     async fn done(&self, replica: u64) -> io::Result<()> {
         self.context.meta_command(&Command::Contributed { replica }).await.map(drop).map_err(other)
     }
@@ -118,12 +129,25 @@ impl Salvage {
             Ok(Ask::List { node }) => {
                 Ok(self.context.meta().aside.clone().into_iter().filter(|(_, aside)| aside.node == node).collect())
             }
-            Ok(Ask::Write { part }) => self.write(part.into()).await.map(|()| Vec::new()),
+            Ok(Ask::Write { part }) => self.write_for_former_node(part.into()).await.map(|()| Vec::new()),
             Ok(Ask::Done { replica }) => self.done(replica).await.map(|()| Vec::new()),
             Err(error) => Err(other(error)),
         };
         encode::<Answer>(&answer.map_err(|error| error.to_string()))
     }
+}
+
+/// Cuts a part to its facts from a Unix ms on. `None` if it has none.
+fn facts_since(bytes: &Bytes, time_ms: u64) -> io::Result<Option<Bytes>> {
+    let part = PartRef::decode(bytes).map_err(other)?;
+    let cutoff = i64::try_from(time_ms).unwrap_or(i64::MAX).saturating_mul(unit_of(part.signal));
+    Ok(match part.without_expired(cutoff).map_err(other)? {
+        Some((rest, _)) if rest.positions.is_empty() => None,
+        Some((rest, _)) => Some(rest.part.into()),
+        // Metadata has no time.
+        None if part.defs.is_empty() => None,
+        None => Some(bytes.clone()),
+    })
 }
 
 /// Hands the facts of this node's former replicas to the first of `members` that answers. The log must be open.
@@ -224,4 +248,28 @@ fn read_parts(
     view.for_each_part(trine_query::logql::local::line_test, send)?;
     // The sound blocks have contributed. The files stay, because an operator may still mend the others.
     damaged.into_iter().next().map_or(Ok(()), |damage| Err(other(damage)))
+}
+
+#[cfg(test)]
+mod tests {
+    use trine_store::model::{Labels, Signal};
+    use trine_store::part::RowsPartBuilder;
+
+    use super::*;
+
+    #[test]
+    fn a_part_loses_the_facts_from_before_the_end_of_a_tenant() {
+        let key = Labels::from_pairs([("app", "x")]).unwrap();
+        let mut part = RowsPartBuilder::new(Signal::Logs, "a");
+        let stream = part.stream(1, key.as_bytes());
+        for time_ns in [2_000_000, 4_000_000] {
+            part.row(stream, time_ns, b"x", std::iter::empty());
+        }
+        let part = Bytes::from(part.finish());
+        for (time_ms, expected) in [(1, Some(2_000_000)), (3, Some(4_000_000)), (5, None)] {
+            let rest = facts_since(&part, time_ms).unwrap();
+            let oldest = rest.as_ref().map(|rest| PartRef::decode(rest).unwrap().oldest_time().unwrap());
+            assert_eq!(oldest, expected, "from {time_ms} ms on");
+        }
+    }
 }

@@ -141,8 +141,8 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
             r#"the tenant "t" is not removed yet; wait until `trine delete tenants` shows that"#,
         ),
         (
-            R::TenantHidesLines { tenant: text("t") },
-            r#"the tenant "t" has open deletions of logs or traces, which would hit new data; try again after their cancel windows"#,
+            R::TenantHasWork { tenant: text("t") },
+            r#"the tenant "t" has open deletions or backfills, which would hit new data; wait for their end, and cancel paused backfills"#,
         ),
         (
             R::TenantDeletionsFull { open_max: 2, locked_max: 9 },

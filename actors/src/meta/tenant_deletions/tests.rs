@@ -75,6 +75,7 @@ fn a_name_is_free_only_after_all_wipes_and_its_release() {
     assert_eq!(change(&mut meta, Release), Ok(Released));
     assert_eq!(change(&mut meta, request("a")), Ok(Released), "a late retry must not hit the next tenant");
     assert_eq!([2, 3].map(|made_ms| meta.tenant_deletions.is_of_former("a", made_ms)), [true, false]);
+    assert_eq!(["a~kept", "b"].map(|name| meta.tenant_deletions.end_of_former_ms(name)), [Some(3), None]);
 }
 
 #[test]
