@@ -51,7 +51,11 @@ impl AccessAdmin for ClusterBackend {
                 .filter(|(_, bit)| token.scopes & bit != 0)
                 .map(|(name, _)| (*name).to_owned())
                 .collect(),
-            tenants: token.tenants.clone(),
+            tenants: match &token.tenants[..] {
+                // The deletion of the tenant `default` doubles the last entry, so that the token implies no tenant.
+                [first, second] if first == second => vec![first.clone()],
+                all => all.to_vec(),
+            },
             expires_unix_ms: (token.ends_ms > 0).then_some(token.ends_ms),
             values: token.values.iter().map(value).collect(),
         };
