@@ -5,41 +5,50 @@ use trine_test_kit::{Cluster, Http, now_ms, now_ns, until};
 use super::deleted_traces::{keep, until_deletions};
 use super::{TIMEOUT, items, set, settled_cluster, until_settings};
 use crate::backup::{document, files, trine};
+use crate::harness::cold::{enable, evict_all, sum, tier_with};
 
 const PATH: &str = "/admin/v1/tenant-deletions";
 const JSON: (&str, &str) = ("content-type", "application/json");
 /// Each item of a tenant has this word, followed by the tenant's name.
 const MARK: &str = "Zq7mark";
 /// Reads that show the mark, each with its query.
-const READS: [(&str, &str); 6] = [
+const READS: [(&str, &str); 9] = [
     ("/api/v1/query", "{__name__=~`.+`}"),
+    ("/api/v1/query_exemplars", "{__name__=~`.+`}"),
     ("/api/v1/metadata", ""),
     ("/loki/api/v1/query_range", "{app=`login`}"),
     ("/api/traces/1", ""),
     ("/trine/v1/views", ""),
+    ("/trine/v1/keep/rules", ""),
+    ("/trine/v1/drop/rules", ""),
     ("/prometheus/config/v1/rules", ""),
 ];
 
-/// Gives a tenant all signals, a kept trace, a view and a rule that records each second.
+/// Gives a tenant all signals, a kept trace, a view, a keep rule, a drop rule, and a rule that records each second.
 async fn fill(cluster: &Cluster, tenant: &str) {
     until_settings(cluster).await;
+    until_deletions(&cluster.http).await;
     let (mark, time) = (format!("{MARK}{tenant}"), (now_ns() - 2_000_000_000).to_string());
-    let gauge =
-        json!({"name": mark, "description": mark, "gauge": {"dataPoints": [{"timeUnixNano": time, "asDouble": 1}]}});
+    let exemplar = json!({"timeUnixNano": time, "asDouble": 1, "traceId": format!("{:032x}", 1)});
+    let point = json!({"timeUnixNano": time, "asDouble": 1, "exemplars": [exemplar]});
+    let gauge = json!({"name": mark, "description": mark, "gauge": {"dataPoints": [point]}});
     let span = json!({"traceId": format!("{:032x}", 1), "spanId": "a".repeat(16), "name": mark, "kind": 2,
         "startTimeUnixNano": time, "endTimeUnixNano": time});
     let rule = json!({"record": "r", "expr": "vector(1)", "labels": {"mark": mark}});
+    // The audit trail quotes these rules, so their mark lacks the tenant.
+    let (kept, dropped) = (format!("{{ .a = `{MARK}` }}"), format!("{{app=`{MARK}`}}"));
     for (path, body) in [
         ("/v1/metrics", json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [gauge]}]}]})),
         ("/loki/api/v1/push", json!({"streams": [{"stream": {"app": "login"}, "values": [[time, mark]]}]})),
         ("/v1/traces", json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]})),
         ("/trine/v1/views", json!({"name": mark, "address": "ui/logs"})),
+        ("/trine/v1/keep/rules", json!({"name": "k", "traces": kept, "force": true})),
+        ("/trine/v1/drop/rules", json!({"name": "d", "signal": "logs", "query": dropped, "force": true})),
         ("/prometheus/config/v1/rules/n", json!({"name": "g", "interval": "1s", "rules": [rule]})),
     ] {
         cluster.http.post(path, &[JSON, ("x-scope-orgid", tenant)], body.to_string().into()).await.success().unwrap();
     }
     keep(&cluster.http, tenant, "1").await;
-    until_deletions(&cluster.http).await;
 }
 
 /// Checks that each read of a tenant is `seen`, `empty` or `locked`.
@@ -87,6 +96,7 @@ async fn assert_removed(cluster: &Cluster) {
     let own =
         Vec::from_iter(items(&ledger["facts"]).iter().filter(|row| row["tenant"] == "a" || row["tenant"] == "a~kept"));
     assert!(own.len() >= 4 && own.iter().all(|row| row["in_heads"] == 0 && row["sealed"] == 0), "{own:?}");
+    trine(cluster, "admin ledger --verify", 0, &[]).await;
     assert_reads(&cluster.http, "a", "empty").await;
     assert_reads(&cluster.http, "b", "seen").await;
 }
@@ -103,7 +113,12 @@ async fn a_deletion_locks_its_tenant_and_a_cancellation_brings_all_back() {
     for (query, body) in [("?dry_run=true", r#"{"tenant": "a"}"#), ("", r#"{"tenant": "a", "dryrun": true}"#)] {
         assert_eq!(http.post(&format!("{PATH}{query}"), &[JSON], body.into()).await.status, 400, "{query} {body}");
     }
-    let parts = ["1 log line, 1 span, 1 kept item", "1 rule group", "1 view", "the token agents", "do not apply to"];
+    let parts = [
+        "1 log line, 1 span, 1 kept item",
+        "1 rule group, 1 keep rule, 1 drop rule, 1 view",
+        "the token agents",
+        "do not apply to",
+    ];
     trine(&cluster, "delete tenant a --dry-run", 0, &parts).await;
     assert_reads(http, "a", "seen").await;
 
@@ -154,6 +169,22 @@ async fn a_removal_reaches_both_halves_of_a_split_and_the_log() {
     for file in ["shards", "wal"].into_iter().flat_map(|folder| files(&cluster.data_dir(0).join(folder))) {
         assert!(!mark.is_match(&std::fs::read(&file).unwrap()), "{} has data of the tenant", file.display());
     }
+}
+
+#[tokio::test]
+async fn a_removal_rewrites_the_cold_blocks_that_two_tenants_share() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("object_store.url=file://{}", bucket.path().display());
+    let cluster = Cluster::one(&["cluster.shards=1", "compaction.settle_s=0", url.as_str()]).await;
+    enable(&cluster).await;
+    // A sweep seals the shard, and could part the two tenants.
+    tier_with(&cluster.http, "the first sweep", |tier| tier["last_sweep"].is_object()).await;
+    fill(&cluster, "a").await;
+    fill(&cluster, "b").await;
+    let tier = evict_all(&cluster.http).await;
+    assert!(sum(&tier, "cold_blocks") >= 3, "{tier}");
+    delete_at_once(&cluster).await;
+    assert_removed(&cluster).await;
 }
 
 #[tokio::test]
