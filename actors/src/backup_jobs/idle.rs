@@ -1,4 +1,4 @@
-//! Looks after the folders without a schedule: their backups expire, and a note names the folders that get the new ones.
+//! Looks after the folders without a schedule: some of them expire, and a note names the folders that get the new ones.
 
 use std::sync::Arc;
 use std::time::Duration;

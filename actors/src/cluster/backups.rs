@@ -5,7 +5,6 @@ use tracing::info;
 use super::{Cluster, OperationError};
 use crate::backup::{BackupHealth, Overview};
 use crate::backup_jobs::{blocking, directory_of};
-use crate::host::level::Level;
 use crate::meta::Command;
 
 impl Cluster {
@@ -23,15 +22,22 @@ impl Cluster {
     /// Ends the main schedule and its archive of logs. The tier's schedule beside it goes on.
     pub async fn stop_backups(&self) -> Result<(), OperationError> {
         self.check_level().await?;
-        let meta = self.context.meta();
-        // The tier's plan may be there afterwards, so the command and the wait go by the directory.
-        let to = meta.backups.plan.as_ref().filter(|_| meta.level >= Level::FOURTH).map(|plan| plan.to.clone());
-        let command = to.clone().map_or(Command::StopBackups, |to| Command::StopBackupsTo { to });
-        self.context.meta_command(&command).await?;
+        self.context.meta_command(&Command::StopBackups).await?;
         info!("ended the schedule of backups on request");
-        Ok(self
-            .arrived(|meta| meta.backups.plan.as_ref().is_none_or(|plan| to.as_ref().is_some_and(|to| *to != plan.to)))
-            .await?)
+        Ok(self.arrived(|meta| meta.backups.plan.is_none()).await?)
+    }
+
+    /// Ends the schedule of the tier's folder and its archive of logs. Any other schedule goes on.
+    pub async fn stop_tier_backups(&self) -> Result<(), OperationError> {
+        let meta = self.context.meta();
+        let Some(to) = meta.tier.folder.as_ref().filter(|to| meta.schedule_of(to).is_some()) else { return Ok(()) };
+        // Below level 4 there is only the main plan.
+        if meta.folders.tier.plan.is_none() {
+            return self.stop_backups().await;
+        }
+        self.context.meta_command(&Command::StopBackupsTo { to: to.clone() }).await?;
+        info!("ended the tier's schedule of backups on request");
+        Ok(self.arrived(|meta| meta.schedule_of(to).is_none()).await?)
     }
 
     /// Lets a restored cluster send alerts, accept the restored tokens, and expire data by age.

@@ -1,6 +1,7 @@
 //! The backup folders beside that of the main plan: the tier's, and those that the cluster has left (ADR 0065).
 //!
-//! The tier's schedule is the main plan until an operator schedules backups elsewhere. It then goes on beside that one.
+//! The tier's schedule is the main plan until an operator schedules backups elsewhere. It then stays beside that one,
+//! also after a stop, so that a second stop does not end it.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,7 @@ const FORMER_MAX: usize = 16;
 /// Empty below level 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Folders {
-    /// The plan for the tier's folder, while the main plan has another one.
+    /// The plan for the tier's folder, once the main plan has had another one.
     pub tier: Backups,
     /// Oldest first.
     pub(crate) former: Vec<IdleFolder>,
@@ -64,8 +65,13 @@ impl MetaState {
 
     pub(crate) fn idle_folders(&self) -> Vec<IdleFolder> {
         let unscheduled = self.backup_plans().filter(|plan| plan.every_ms == 0);
-        let unscheduled = unscheduled.map(|plan| IdleFolder { to: plan.to.clone(), keep_ms: plan.keep_ms });
-        self.folders.former.iter().cloned().chain(unscheduled).collect()
+        self.folders.former.iter().cloned().chain(unscheduled.map(|plan| self.idle_folder(plan))).collect()
+    }
+
+    /// An operator who makes no more backups may need the old ones. So only a replaced schedule and the tier go on expiring.
+    fn idle_folder(&self, plan: &BackupPlan) -> IdleFolder {
+        let expires = plan.every_ms > 0 || self.target_of(&plan.to) == Target::Tier;
+        IdleFolder { to: plan.to.clone(), keep_ms: if expires { plan.keep_ms } else { 0 } }
     }
 
     /// The folders with a plan, if `to` has none.
@@ -76,7 +82,7 @@ impl MetaState {
 
     /// The longest time in which a schedule replaces all its backups, in ms. `None` if some never expire, or without a plan.
     pub(crate) fn backups_turnover_ms(&self) -> Option<u64> {
-        self.backups.plan.as_ref()?;
+        self.backup_plans().next()?;
         self.backup_plans().try_fold(0, |longest_ms: u64, plan| {
             let own_ms = plan.keep_ms.saturating_add(plan.every_ms.saturating_mul(2));
             (plan.every_ms > 0 && plan.keep_ms > 0).then_some(longest_ms.max(own_ms))
@@ -149,17 +155,19 @@ impl MetaState {
             }
             state.backups.begin(to, times_ms, at_ms);
         });
-        if let Some(keep_ms) = keep_ms {
-            self.leave_folder(to.to_owned(), keep_ms);
+        // A single backup beside a schedule can change or end an expiry, and never begins one.
+        let expiring = self.folders.former.iter_mut().find(|folder| folder.to == to && folder.keep_ms > 0);
+        if let Some((folder, keep_ms)) = expiring.zip(keep_ms) {
+            folder.keep_ms = keep_ms;
         }
     }
 
-    /// Ends the main plan. The tier's takes its place.
+    /// Ends the main plan. The tier's plan beside it goes on.
     pub(super) fn stop_backups(&mut self) -> Reply {
-        self.replan(|state| match state.folders.tier.plan {
-            Some(_) => state.backups = std::mem::take(&mut state.folders.tier),
-            None => state.backups.plan = None,
-        });
+        if let Some(plan) = self.backups.plan.take() {
+            let folder = self.idle_folder(&BackupPlan { every_ms: 0, ..plan });
+            self.leave_folder(folder);
+        }
         Reply::Done
     }
 
@@ -167,12 +175,15 @@ impl MetaState {
         if self.level < Level::FOURTH {
             return Reply::Refused(Refusal::NeedsLevel { level: Level::FOURTH.number() });
         }
+        if self.is_second_folder(to) {
+            self.replan(|state| state.folders.tier = Backups::default());
+        }
         if self.backups.plan.as_ref().is_some_and(|plan| plan.to == to) { self.stop_backups() } else { Reply::Done }
     }
 
     /// Changes the plans, and remembers each folder that loses its plan.
     pub(super) fn replan(&mut self, change: impl FnOnce(&mut Self)) {
-        let before = Vec::from_iter(self.backup_plans().cloned());
+        let before = Vec::from_iter(self.backup_plans().map(|plan| self.idle_folder(plan)));
         change(self);
         debug_assert!(
             self.folders.tier.plan.iter().all(|plan| self.target_of(&plan.to) == Target::Tier),
@@ -180,11 +191,11 @@ impl MetaState {
         );
         let planned = Vec::from_iter(self.backup_plans().map(|plan| plan.to.clone()));
         self.folders.former.retain(|folder| !planned.contains(&folder.to));
-        before.into_iter().for_each(|plan| self.leave_folder(plan.to, plan.keep_ms));
+        before.into_iter().for_each(|folder| self.leave_folder(folder));
     }
 
     /// Does nothing for a folder with a plan. A halted folder may belong to the other cluster, so it is left alone, too.
-    fn leave_folder(&mut self, to: String, keep_ms: u64) {
+    fn leave_folder(&mut self, IdleFolder { to, keep_ms }: IdleFolder) {
         if self.level < Level::FOURTH
             || self.writers.halted.contains(&to)
             || self.backup_plans().any(|plan| plan.to == to)
@@ -233,9 +244,40 @@ mod tests {
         assert!(encode(&meta.folders).ends_with(b"\x01\x02/t\x01\x02/t\x0a\x5a\x00\x00\x00\x01\x02/b\x07"));
         let export = Export { state: meta.clone(), ..Export::default() };
         assert_eq!(decode_export(&encode_export(&export)).unwrap().state.folders, meta.folders);
-        for (to, expected) in [("/a", "/t /b/a"), ("/a", "/t /b/a"), ("/t", " /b/a/t")] {
-            meta.stop_backups_to(to);
-            assert_eq!(names(&meta), expected);
+    }
+
+    /// The age of expiry of each folder without a schedule.
+    fn ages(meta: &MetaState) -> String {
+        String::from_iter(meta.idle_folders().iter().map(|folder| format!("{}={}", folder.to, folder.keep_ms)))
+    }
+
+    #[test]
+    fn stops_keep_the_backups_of_the_operator_and_the_schedule_of_the_tier() {
+        let mut meta = with_tier(Level::FOURTH);
+        ["/a", "/b"].into_iter().for_each(|to| meta.begin_backup(to, (Some(5), Some(7)), 1));
+        for _ in 0..2 {
+            meta.stop_backups();
+            assert_eq!((ages(&meta).as_str(), meta.due_backup(100)), ("/a=7/b=0", Some("/t")));
+        }
+        meta.stop_backups_to("/t");
+        assert_eq!((ages(&meta).as_str(), meta.due_backup(100)), ("/a=7/b=0/t=90", None));
+        let mut alone = with_tier(Level::FOURTH);
+        alone.stop_backups();
+        assert_eq!(ages(&alone), "/t=90");
+    }
+
+    #[test]
+    fn a_single_backup_can_end_an_expiry_and_begins_none() {
+        let mut meta = MetaState { level: Level::FOURTH, ..MetaState::default() };
+        for (to, every_ms, keep_ms, expected) in [
+            ("/a", None, 7, "/a=0"),
+            ("/b", Some(5), 7, "/a=0"),
+            ("/a", None, 7, "/a=0"),
+            ("/c", Some(5), 7, "/a=0/b=7"),
+            ("/b", None, 0, "/a=0/b=0"),
+        ] {
+            meta.begin_backup(to, (every_ms, Some(keep_ms)), 1);
+            assert_eq!(ages(&meta), expected);
         }
     }
 

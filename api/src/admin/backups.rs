@@ -19,6 +19,9 @@ pub trait BackupsAdmin {
     /// Ends the schedule of backups and the archive of logs. Returns the schedule, if there was one.
     async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged>;
 
+    /// Ends the schedule of the tier's folder. Returns the schedule, if there was one.
+    async fn stop_tier_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged>;
+
     /// Returns whether the cluster was restored, and whether an operator has confirmed that.
     fn restored(&self) -> AdminRestore;
 
@@ -27,7 +30,12 @@ pub trait BackupsAdmin {
 }
 
 pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(backups)).routes(routes!(stop)).routes(routes!(restore)).routes(routes!(confirm))
+    Routes::default()
+        .routes(routes!(backups))
+        .routes(routes!(stop))
+        .routes(routes!(stop_tier_backups))
+        .routes(routes!(restore))
+        .routes(routes!(confirm))
 }
 
 /// Place of a catalogue.
@@ -57,7 +65,7 @@ async fn backups(Known(node): Known, params: Result<Query<BackupsParams>, QueryR
 
 /// Ends the schedule of backups and the archive of logs. Answers with the schedule that has ended, or null.
 ///
-/// The backups stay until they expire. With two schedules, the tier's goes on.
+/// The backups stay, except in the tier's folder. The tier's schedule goes on if it has run beside another one.
 #[utoipa::path(
     delete,
     path = "/admin/v1/backups/schedule",
@@ -69,6 +77,19 @@ async fn backups(Known(node): Known, params: Result<Query<BackupsParams>, QueryR
 )]
 async fn stop(Known(node): Known) -> Answer<Option<AdminBackupSchedule>> {
     Ok(Json(node.admin.stop_backups().await?))
+}
+
+/// Ends the schedule of backups into the tier's folder. Answers with the schedule that has ended, or null.
+#[utoipa::path(
+    delete,
+    path = "/admin/v1/backups/schedule/tier",
+    responses(
+        (status = 200, body = Option<AdminBackupSchedule>),
+        (status = 503, description = "the metadata group has no leader")
+    )
+)]
+async fn stop_tier_backups(Known(node): Known) -> Answer<Option<AdminBackupSchedule>> {
+    Ok(Json(node.admin.stop_tier_backups().await?))
 }
 
 /// Shows whether the cluster was restored from a backup, and whether an operator has confirmed that.

@@ -103,6 +103,10 @@ impl BackupsAdmin for Cluster {
         Ok(Some(AdminBackupSchedule { every_ms: 900_000, ..AdminBackupSchedule::default() }))
     }
 
+    async fn stop_tier_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        self.stop_backups().await
+    }
+
     fn restored(&self) -> AdminRestore {
         AdminRestore::default()
     }

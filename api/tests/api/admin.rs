@@ -98,6 +98,7 @@ async fn requests_for_backups_and_recoveries_are_read_strictly() {
         ("GET", "backups?from=/mnt/a%20b", "", 200, r#""directory":"/mnt/a b""#),
         ("GET", "backups?form=/mnt/b", "", 400, "unknown field `form`"),
         ("DELETE", "backups/schedule", "", 200, r#""every_ms":900000"#),
+        ("DELETE", "backups/schedule/tier", "", 200, r#""every_ms":900000"#),
         ("GET", "restore", "", 200, r#""restored":false"#),
         ("POST", "restore/confirm", "", 409, "was not restored"),
         ("GET", "recovery?shard=7", "", 200, r#""shard":7"#),

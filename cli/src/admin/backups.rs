@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use serde::Serialize;
 use trine_protocol::admin::{
-    AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore, OperationKind, OperationRequest,
+    AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore, AdminTier, OperationKind, OperationRequest,
 };
 use trine_protocol::text::columns::{listed, printable};
 
@@ -107,8 +107,11 @@ enum BackupCommand {
         #[arg(long, value_name = "ID")]
         confirm_cluster: String,
     },
-    /// End the schedule of backups and the archive of raft logs. The backups stay until they expire. With two schedules, the tier's goes on.
+    /// End the schedule of backups and the archive of raft logs. Your backups stay in their directory.
     Stop {
+        /// End the tier's schedule instead of yours.
+        #[arg(long)]
+        tier: bool,
         /// Print the JSON document of the admin API.
         #[arg(long)]
         json: bool,
@@ -163,7 +166,10 @@ pub fn run(flags: BackupFlags) -> Result<(), Error> {
                 client.send(request.query(&[("confirm_cluster", confirm_cluster)])).await?;
                 out::line("resumed: a schedule makes a backup now. Without one, run `trine backup create`")
             }
-            BackupCommand::Stop { json } => stop(&client, json).await,
+            BackupCommand::Stop { tier, json } => {
+                let path = if tier { "/admin/v1/backups/schedule/tier" } else { "/admin/v1/backups/schedule" };
+                stop(&client, path, json).await
+            }
         }
     })
 }
@@ -245,17 +251,26 @@ async fn confirm(client: &Client, json: bool) -> Result<(), Error> {
     tell(&restore, json, text)
 }
 
-async fn stop(client: &Client, json: bool) -> Result<(), Error> {
-    let request = client.request(Method::DELETE, "/admin/v1/backups/schedule");
-    let ended: Option<AdminBackupSchedule> = client.call(request).await?;
+async fn stop(client: &Client, path: &str, json: bool) -> Result<(), Error> {
+    let ended: Option<AdminBackupSchedule> = client.call(client.request(Method::DELETE, path)).await?;
+    // The stop has succeeded, and a node of 0.2.0 lacks this route.
+    let tier: Option<AdminTier> = client.call(client.request(Method::GET, "/admin/v1/tier")).await.ok();
+    let (folder, remaining) = tier.map(|tier| (tier.folder, tier.backups_to)).unwrap_or_default();
     let text = match &ended {
         Some(schedule) => {
             format!("ended the schedule and the archive of raft logs; the backups stay in {}", schedule.to)
         }
+        None if remaining.is_some() || path.ends_with("/tier") => "the cluster had no schedule to end".to_owned(),
         None => "the cluster had no schedule; it archives no raft logs now".to_owned(),
     };
-    if ended.as_ref().is_some_and(|schedule| schedule.keep_ms > 0) {
-        out::note("From feature level 4 on, these backups still expire by their --keep, except for the newest one.")?;
+    if remaining.is_some() && remaining == folder {
+        out::note("The tier's schedule goes on. `trine backup stop --tier` ends it.")?;
+    } else if let Some(schedule) = ended.as_ref().filter(|schedule| folder.as_ref() == Some(&schedule.to)) {
+        super::settings::warn(&[format!(
+            "This was the tier's schedule, so a rebuild will lack new data. From feature level 4 on, its backups still \
+             expire, except for the newest one. To keep them, run `trine backup create --to {} --keep forever`.",
+            schedule.to
+        )])?;
     }
     tell(&ended, json, &printable(&text))
 }

@@ -12,7 +12,7 @@ pub struct AdminBackups {
     /// Schedule of the answering cluster; null if it has none.
     #[schema(required)]
     pub schedule: Option<AdminBackupSchedule>,
-    /// Schedule of the tier's folder, if it runs beside `schedule`; otherwise null.
+    /// Schedule of the tier's folder, unless `schedule` shows it. Null without one.
     #[serde(default)]
     pub tier_schedule: Option<AdminBackupSchedule>,
     /// Backups, oldest first.

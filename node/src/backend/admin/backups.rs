@@ -1,7 +1,7 @@
 //! The catalogue of backups, their schedule and the state of a restore, in the words of the admin API.
 use async_trait::async_trait;
 use trine_actors::backup::{BackupError, BackupSummary, LaterDeletion, Overview};
-use trine_actors::meta::{BackupPlan, Backups};
+use trine_actors::meta::BackupPlan;
 use trine_api::admin::backups::BackupsAdmin;
 use trine_api::backend::NotChanged;
 use trine_protocol::admin::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore};
@@ -16,8 +16,8 @@ impl BackupsAdmin for ClusterBackend {
         let Overview { listing, backups, archived_until_ms, damaged_files } =
             self.cluster.backups(from).await.map_err(operations::refused)?;
         Ok(AdminBackups {
-            schedule: schedule(&self.cluster.meta().backups),
-            tier_schedule: schedule(&self.cluster.meta().folders.tier),
+            schedule: schedule(self.cluster.meta().backups.plan.as_ref()),
+            tier_schedule: schedule(self.cluster.meta().folders.tier.plan.as_ref()),
             backups: backups.into_iter().map(document).collect(),
             problems: listing
                 .unreadable
@@ -34,8 +34,15 @@ impl BackupsAdmin for ClusterBackend {
     }
 
     async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
-        let ended = schedule(&self.cluster.meta().backups);
+        let ended = schedule(self.cluster.meta().backups.plan.as_ref());
         self.cluster.stop_backups().await.map_err(operations::refused)?;
+        Ok(ended)
+    }
+
+    async fn stop_tier_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        let meta = self.cluster.meta();
+        let ended = schedule(meta.tier.folder.as_ref().and_then(|folder| meta.schedule_of(folder)));
+        self.cluster.stop_tier_backups().await.map_err(operations::refused)?;
         Ok(ended)
     }
 
@@ -64,8 +71,8 @@ pub(super) fn refused(error: &BackupError) -> NotChanged {
 }
 
 /// A plan without an interval only archives the logs, so it is no schedule.
-fn schedule(backups: &Backups) -> Option<AdminBackupSchedule> {
-    let BackupPlan { to, every_ms, keep_ms, .. } = backups.plan.clone()?;
+fn schedule(plan: Option<&BackupPlan>) -> Option<AdminBackupSchedule> {
+    let BackupPlan { to, every_ms, keep_ms, .. } = plan?.clone();
     (every_ms > 0).then_some(AdminBackupSchedule { to, every_ms, keep_ms })
 }
 

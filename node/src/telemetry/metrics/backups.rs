@@ -25,6 +25,16 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
         |cluster| seconds(cluster.meta().backups.plan.as_ref().map_or(0, |plan| plan.every_ms)),
     ),
     Metric::gauge(
+        "trine_backup_tier_success_time_seconds",
+        "Time of the last successful backup of the tier's schedule beside the operator's, in seconds of Unix time. Otherwise 0.",
+        |cluster| seconds(cluster.meta().folders.tier.last.as_ref().map_or(0, |(_, time_ms)| *time_ms)),
+    ),
+    Metric::gauge(
+        "trine_backup_tier_interval_seconds",
+        "Interval of the tier's schedule of backups beside the operator's, in seconds. Otherwise 0.",
+        |cluster| seconds(cluster.meta().folders.tier.plan.as_ref().map_or(0, |plan| plan.every_ms)),
+    ),
+    Metric::gauge(
         "trine_backup_verified_time_seconds",
         "Time of the last verification of the cluster's backups, in seconds of Unix time. 0 if there was none.",
         |cluster| seconds(cluster.backup_health().verified_ms),

@@ -26,12 +26,20 @@ async fn beside_a_second_schedule_the_tier_gets_new_data_and_loses_deleted_data(
     trine(&old, r#"delete logs {app=~"a.+"}|="first""#, 0, &[&exception]).await;
     tier_with(&old.http, "the end of the old object", |_| !object.exists()).await;
     archived(&old, dir).await;
+    let new = Cluster::one(&["cluster.shards=1"]).await;
+    let plan = trine(&new, &format!("backup restore --from {dir} --dry-run"), 0, &[]).await;
+    assert!(!plan.contains("newer backups"), "{plan}");
+    drop(new);
+    for outcome in [dir, "no schedule"] {
+        trine(&old, "backup stop", 0, &[outcome, "The tier's schedule goes on"]).await;
+    }
+    trine(&old, "backup stop --tier", 0, &[folder, "This was the tier's schedule"]).await;
     drop(old);
 
     for from in [folder, dir] {
         let new = Cluster::one(&["cluster.shards=1"]).await;
         let printed = trine(&new, &format!("backup restore --from {from}"), 0, &["done"]).await;
-        assert_eq!((lines(&new).await, printed.contains("newer backups")), ([0, STREAMS], false), "{printed}");
+        assert_eq!(lines(&new).await, [0, STREAMS], "{printed}");
     }
 }
 
