@@ -2,13 +2,14 @@
 //!
 //! The archived tables have the requests to delete lines and traces. Those to delete series pass through the metadata too quickly, so
 //! they come from the logs. From level 3 on, `deletions/` has a copy of each such entry, and no log must be searched.
+//! From level 4 on it also has the start and the cancellation of the other requests, which may fall between two tables.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use trine_store::entry::{Entry, Stamp};
-use trine_store::limits::DeleteSeries;
+use trine_store::limits::{DeleteSeries, DeleteStep, LinesStep};
 use trine_store::model::Signal;
 use trine_store::shard::ArchivedLog;
 
@@ -24,6 +25,8 @@ use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState, MetaSt
 
 /// Kind of an entry that deletes series: its second byte.
 const DELETE_KIND: u8 = 5;
+/// Kind of an entry with a step of a request for lines or traces.
+const STEP_KIND: u8 = 9;
 /// An entry behind a mark may be so much older than the time of the cut, because the leaders' clocks differ.
 const SKEW_MS: u64 = 600_000;
 /// Bytes of entries that are searched in an archive of level 2.
@@ -112,14 +115,25 @@ fn deletion_of(entry: &[u8]) -> Option<(u64, DeleteSeries)> {
     if let Ok(Entry::Delete(delete)) = Entry::decode(entry) { Some((stamp.time_ms, delete)) } else { None }
 }
 
+/// Returns a step that a restore needs, with its time. Every shard gets every request, so the first one stands for all.
+/// A cancellation counts in any shard.
+fn step_of(shard: u32, entry: &[u8]) -> Option<(u64, LinesStep)> {
+    let stamp = Stamp::read(entry).filter(|_| entry.get(1) == Some(&STEP_KIND))?;
+    let Ok(Entry::DeleteLines(lines)) = Entry::decode(entry) else { return None };
+    let is_needed = lines.step == DeleteStep::Cancel || (lines.step == DeleteStep::Hide && shard == 0);
+    is_needed.then_some((stamp.time_ms, lines))
+}
+
 fn copy_name(time_ms: u64, shard: u32, index: u64) -> String {
     format!("{time_ms}-{shard}-{index}.log")
 }
 
 impl Directory {
-    /// Keeps a copy of an entry if it deletes series.
-    pub(crate) fn note_deletion(&self, shard: u32, index: u64, entry: &[u8]) -> Result<(), BackupError> {
-        let Some((time_ms, _)) = deletion_of(entry) else { return Ok(()) };
+    /// Keeps a copy of an entry if a restore needs it to repeat or cancel a deletion.
+    pub(crate) fn note_deletion(&self, shard: u32, index: u64, entry: &[u8], level: Level) -> Result<(), BackupError> {
+        let series_ms = deletion_of(entry).filter(|_| level >= Level::THIRD).map(|(time_ms, _)| time_ms);
+        let step_ms = step_of(shard, entry).filter(|_| level >= Level::FOURTH).map(|(time_ms, _)| time_ms);
+        let Some(time_ms) = series_ms.or(step_ms) else { return Ok(()) };
         let (path, mut log) = (self.deletions().join(copy_name(time_ms, shard, index)), ArchivedLog::new(shard, index));
         log.push(entry);
         self.write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
@@ -148,11 +162,13 @@ impl Point {
         let mut later = self.directory.dated_list(Some(self.at_ms))?.backups;
         later.retain(|backup| backup.time_ms > self.at_ms && backup.history == self.base.history);
         let copies = self.directory.entries(&self.directory.deletions())?;
-        let mut search = Search { point: self, later: &later, copies, series: BTreeMap::new(), warnings: Vec::new() };
-        let (lines, tenants) = search.in_tables(tables)?;
-        search.series_in_logs()?;
+        let lines = LaterRequests::new(&tables.line_deletes, self.base.time_ms, self.at_ms);
+        let mut search =
+            Search { point: self, later: &later, copies, lines, series: BTreeMap::new(), warnings: Vec::new() };
+        let tenants = search.in_tables(tables)?;
+        search.in_logs()?;
         search.series_in_gaps()?;
-        let mut known = self.repeat_requests(tables, lines, skipped);
+        let mut known = self.repeat_requests(tables, search.lines.requests, skipped);
         known.extend(tenants.repeat(tables, skipped));
         // A backfill has deleted results only to write them anew, and the restore does not repeat that half.
         search.series.retain(|id, _| id >> RANDOM_BITS != BACKFILL_ID >> RANDOM_BITS);
@@ -184,6 +200,11 @@ impl Point {
         skipped: &[String],
     ) -> Vec<LaterDeletion> {
         let mut known = Vec::new();
+        // Tables are archived a moment after their change, so a shard may hide the data of a request that they lack.
+        let knows_traces = tables.level >= Level::THIRD;
+        let may_hide = |request: &LineDelete| {
+            request.made_ms <= self.at_ms.saturating_add(SKEW_MS) && (request.signal() == Signal::Logs || knows_traces)
+        };
         let (repeats, requests): (Vec<_>, Vec<_>) = latest.into_values().partition(LineDelete::is_repeat);
         for request in requests {
             let then = tables.line_deletes.get(request.id);
@@ -192,12 +213,9 @@ impl Point {
             }
             let deletion =
                 LaterDeletion { is_open: then.is_some(), ..LaterDeletion::from_request(&request) }.decide(skipped);
-            // Tables are archived a moment after their change, so a shard may hide the data of a request that they lack.
-            let may_hide = request.made_ms <= self.at_ms.saturating_add(SKEW_MS)
-                && (request.signal() == Signal::Logs || tables.level >= Level::THIRD);
             if deletion.is_open && deletion.is_skipped {
                 cancel(tables, &request);
-            } else if !deletion.is_open && (may_hide || !deletion.is_cancelled) {
+            } else if !deletion.is_open && (may_hide(&request) || !deletion.is_cancelled) {
                 let state = if deletion.is_skipped { LineDeleteState::Cancelled } else { LineDeleteState::Hiding };
                 Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
             }
@@ -205,8 +223,13 @@ impl Point {
                 known.push(deletion);
             }
         }
-        for repeat in repeats.into_iter().filter(|repeat| repeat.state != LineDeleteState::Cancelled) {
-            Arc::make_mut(&mut tables.line_deletes).adopt_repeat(repeat);
+        let table = Arc::make_mut(&mut tables.line_deletes);
+        for repeat in repeats {
+            if repeat.state != LineDeleteState::Cancelled {
+                table.adopt_repeat(repeat);
+            } else if may_hide(&repeat) && table.get(repeat.id).is_none() {
+                table.adopt(repeat);
+            }
         }
         known
     }
@@ -229,6 +252,7 @@ struct Search<'a> {
     later: &'a [Catalogue],
     /// The files in `deletions/`, by name.
     copies: Vec<trine_bucket::Entry>,
+    lines: LaterRequests,
     /// Time and request, by id.
     series: BTreeMap<u64, (u64, DeleteSeries)>,
     warnings: Vec<String>,
@@ -240,8 +264,8 @@ impl Search<'_> {
         Ok(BackupError::unless_outage(read)?.inspect_err(warn).ok())
     }
 
-    /// The last known state of the requests in the `restored` table and in all later ones, by id.
-    fn in_tables(&mut self, restored: &MetaState) -> Result<(BTreeMap<u64, LineDelete>, LaterTenants), BackupError> {
+    /// Follows the requests and the deletions of tenants through all tables after the `restored` ones.
+    fn in_tables(&mut self, restored: &MetaState) -> Result<LaterTenants, BackupError> {
         let Point { directory, at_ms, .. } = self.point;
         let times = directory.dated_tables()?;
         // A backup reads the metadata before it gets its time, so the last table before that time may be newer.
@@ -250,7 +274,6 @@ impl Search<'_> {
         let mut exports: Vec<_> = times.map(|(time_ms, named_ms)| (time_ms, directory.tables_at(named_ms))).collect();
         exports.extend(self.later.iter().map(|backup| (backup.time_ms, directory.metadata(&backup.id))));
         exports.sort_unstable();
-        let mut later = LaterRequests::new(&restored.line_deletes, *at_ms);
         let mut tenants = LaterTenants::new(&restored.tenant_deletions, *at_ms);
         let read = |(_, path): &(u64, PathBuf)| {
             Ok(directory.read_export(path).map(|export| (export.state.line_deletes, export.state.tenant_deletions)))
@@ -259,14 +282,15 @@ impl Search<'_> {
             for ((time_ms, _), table) in some.iter().zip(directory.map(some, read)?) {
                 if let Some((table, of_tenants)) = self.sound(table)? {
                     tenants.follow(&of_tenants, *time_ms);
-                    later.follow(&table, *time_ms);
+                    self.lines.follow(&table, *time_ms);
                 }
             }
         }
-        Ok((later.requests, tenants))
+        Ok(tenants)
     }
 
-    fn series_in_logs(&mut self) -> Result<(), BackupError> {
+    /// Comes after the tables, because a step may correct their verdict.
+    fn in_logs(&mut self) -> Result<(), BackupError> {
         let Point { directory, base, at_ms, .. } = self.point;
         for some in directory.deletion_files(*at_ms)?.chunks(READ_AHEAD) {
             directory
@@ -300,6 +324,9 @@ impl Search<'_> {
         // The time of a backup gives its marks, whatever the entries' times are.
         let mark = base.marks.iter().find(|mark| mark.shard == log.shard);
         for (index, entry) in log.entries() {
+            if let Some((time_ms, step)) = step_of(log.shard, entry) {
+                self.lines.note(&step, time_ms);
+            }
             let Some((time_ms, delete)) = deletion_of(entry) else { continue };
             // With a stamp in the future, the request would also take the samples that came after it.
             let name = copy_name(time_ms, log.shard, index);

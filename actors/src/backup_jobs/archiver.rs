@@ -55,6 +55,8 @@ struct Place {
     of: (Directory, u64, Option<u64>),
     /// Index of the first entry that the archive lacks.
     next: u64,
+    /// Entries before this index have their copies in `deletions/`. A tail is read again and again.
+    noted: u64,
     /// Time of a follower's last look into the directory.
     looked_at: Option<Instant>,
 }
@@ -237,7 +239,7 @@ impl Lane {
         if next > sealed || known != Some(next) {
             handle.observed().unarchived[self.target as usize].set(next);
         }
-        places.insert(shard, Place { of, next, looked_at });
+        places.insert(shard, Place { of, next, noted: 0, looked_at });
         Ok(())
     }
 
@@ -254,7 +256,9 @@ impl Lane {
         let (shard, replica, device) = (handle.shard, handle.replica, WalDevice(wal.clone()));
         let of = (directory.clone(), replica, Some(handle.group.term()));
         let mut places = self.places.lock().await;
-        let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
+        let place = places.get(&shard).filter(|place| place.of == of);
+        let known = place.map(|place| place.next);
+        let noted = place.map_or(0, |place| place.noted);
         let (next, tail) = match known {
             Some(next) if next > through => (next, None),
             // A new leader finds its place at a seal.
@@ -263,7 +267,8 @@ impl Lane {
                 let directory = directory.clone();
                 blocking(move || {
                     let next = known.map_or_else(|| directory.first_unarchived(shard, through), Ok)?;
-                    let last = write_full(&directory, (&device, ReplicaId(replica), shard), next..through + 1, level)?;
+                    let last =
+                        write_full(&directory, (&device, ReplicaId(replica), shard), next..through + 1, noted, level)?;
                     match (last, splits) {
                         (Some(log), Some(splits)) => {
                             shorten(&directory, Tail { splits, log }).map(|(next, tail)| (next, Some(tail)))
@@ -277,7 +282,8 @@ impl Lane {
                 .await?
             }
         };
-        places.insert(shard, Place { of, next, looked_at: None });
+        let noted = tail.as_ref().map_or(noted, |tail: &Tail| tail.log.end_index());
+        places.insert(shard, Place { of, next, noted, looked_at: None });
         handle.observed().unarchived[self.target as usize].set(next);
         Ok(tail)
     }
@@ -353,6 +359,7 @@ fn write_full(
     directory: &Directory,
     (device, replica, shard): (&WalDevice, ReplicaId, u32),
     Range { start: mut next, end }: Range<u64>,
+    noted: u64,
     level: Level,
 ) -> Result<Option<ArchivedLog>, BackupError> {
     let mut open: Option<ArchivedLog> = None;
@@ -366,8 +373,8 @@ fn write_full(
                 directory.write_log(&log)?;
             }
             let bytes: &[u8] = if let Payload::Normal(bytes) = &entry.payload { bytes } else { &[] };
-            if level >= Level::THIRD {
-                directory.note_deletion(shard, index, bytes)?;
+            if index >= noted {
+                directory.note_deletion(shard, index, bytes, level)?;
             }
             open.get_or_insert_with(|| ArchivedLog::new(shard, index)).push(bytes);
         }

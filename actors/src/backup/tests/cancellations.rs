@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use trine_store::entry::{Stamp, encode_delete_lines};
+use trine_store::limits::{DeleteStep, LinesStep};
 use trine_store::model::tenant::Companion;
 
 use super::*;
@@ -24,9 +26,12 @@ fn table(changes: u64, requests: Vec<LineDelete>) -> MetaState {
     state
 }
 
+fn full() -> Vec<LineDelete> {
+    vec![LineDelete { query: "q".repeat(500 << 10), ..request(9, Processed) }]
+}
+
 #[test]
 fn an_open_request_is_listed_and_ends_only_if_it_was_cancelled_or_is_named() {
-    let full = || vec![LineDelete { query: "q".repeat(500 << 10), ..request(9, Processed) }];
     for (case, time_ms, later, skipped, expected) in [
         ("cancelled", 4_000, table(2, vec![request(1, Cancelled)]), "all", Cancelled),
         ("gone", 6_000, table(3, vec![]), "all", Cancelled),
@@ -47,5 +52,35 @@ fn an_open_request_is_listed_and_ends_only_if_it_was_cancelled_or_is_named() {
         let listed = point.repeat_deletions(&mut tables, &[skipped.to_owned()]).unwrap().known.remove(0);
         assert_eq!((&*listed.id, listed.is_open, listed.is_skipped), (ID, true, expected == Cancelled), "{case}");
         assert_eq!([1, 2].map(|id| &tables.line_deletes.get(id).unwrap().state), [&expected; 2], "{case}");
+    }
+}
+
+#[test]
+fn the_steps_in_the_logs_settle_a_request_that_the_tables_miss() {
+    use DeleteStep::{Cancel, Hide};
+    let open = || vec![request(1, Hiding)];
+    for (case, restored, steps, later, expected) in [
+        ("made and cancelled between two tables", vec![], vec![Hide, Cancel], Some(vec![]), Some(Cancelled)),
+        ("cancelled in a gap of the logs", vec![], vec![Hide], Some(vec![]), Some(Cancelled)),
+        ("made after the last table", vec![], vec![Hide], None, Some(Hiding)),
+        ("made and cancelled after the last table", vec![], vec![Hide, Cancel], None, Some(Cancelled)),
+        ("cancelled after the last table", open(), vec![Cancel], None, Some(Cancelled)),
+        ("cancelled in a full table", open(), vec![Cancel], Some(full()), Some(Cancelled)),
+        ("processed and forgotten", open(), vec![Hide], Some(full()), Some(Hiding)),
+        ("perhaps processed long ago", vec![], vec![Hide], Some(full()), None),
+    ] {
+        let (_root, directory) = three_backups();
+        for (index, step) in (40_u64..).zip(steps) {
+            let mut entry = encode_delete_lines(&LinesStep { step, delete: request(1, Hiding).lines() });
+            Stamp { time_ms: 3_000 + index, splits: 0 }.put(&mut entry);
+            directory.note_deletion(0, index, &entry, Level::FOURTH).unwrap();
+        }
+        if let Some(later) = later {
+            let export = Export { state: table(3, later), ..Export::default() };
+            directory.write(&directory.tables_at(6_000), &encode_export(&export)).unwrap();
+        }
+        let mut tables = table(1, restored);
+        Point::find(&directory, Some(3_000)).unwrap().repeat_deletions(&mut tables, &[]).unwrap();
+        assert_eq!(tables.line_deletes.get(1).map(|request| request.state.clone()), expected, "{case}");
     }
 }
