@@ -209,7 +209,7 @@ async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags
 async fn restore(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
     let operation = begin(client, request).await?;
     if !follow.json {
-        out::line(deletions(&operation.deletions))?;
+        out::line(deletions(&[operation.open_deletions.as_slice(), operation.deletions.as_slice()].concat()))?;
         operation.warnings.iter().try_for_each(|warning| out::line(format_args!("WARNING: {}", printable(warning))))?;
         out::line(
             "A restored cluster sends no alerts and accepts no restored token, and no data expire. Make sure that the old \

@@ -186,7 +186,12 @@ pub(super) async fn finish(
     if let Some(id) = operation.id.clone().filter(|_| !flags.no_wait) {
         let then = format!("Use `trine admin operations {id}` to look again");
         let ended = unless_interrupted(follow(client, &id), &then).await?;
-        operation = AdminOperation { deletions: operation.deletions, warnings: operation.warnings, ..ended };
+        operation = AdminOperation {
+            deletions: operation.deletions,
+            open_deletions: operation.open_deletions,
+            warnings: operation.warnings,
+            ..ended
+        };
     }
     tell(&operation, flags.json)?;
     if operation.ended_unix_ms.is_some() {

@@ -213,9 +213,12 @@ pub struct AdminOperation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub at_ms: Option<u64>,
-    /// Deletions after the restored time or open then, oldest first. Only the answer to the request for a restore has them.
+    /// Deletions after the restored time, oldest first. Only the answer to the request for a restore has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deletions: Vec<AdminLaterDeletion>,
+    /// Deletions that were open at the restored time, oldest first. Only the answer to the request for a restore has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_deletions: Vec<AdminLaterDeletion>,
     /// Reasons why `deletions` may be incomplete, or why a restore ends at the newest backup. Also warns of a very low rate,
     /// of a schedule that ends, and of newer backups elsewhere.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -123,7 +123,7 @@ async fn a_restore_reaches_the_end_of_the_archive_and_repeats_later_deletions() 
 
     // Flags, then the listed deletions, lines, series and delete requests.
     for (flags, expected) in [
-        (String::new(), (1, at_end, 0, 1)),
+        (String::new(), (0, at_end, 0, 1)),
         (format!(" --at {before}"), (2, [STREAMS - 1; 2], 0, 1)),
         (format!(" --at {before} --skip-deletion all"), (2, [STREAMS; 2], 1, 0)),
     ] {
@@ -131,7 +131,7 @@ async fn a_restore_reaches_the_end_of_the_archive_and_repeats_later_deletions() 
         let restore = format!("backup restore --from {dir}{flags}");
         trine(&new, &format!("{restore} --skip-deletion 7"), 1, &["no deletion \"7\""]).await;
         let plan = trine(&new, &format!("{restore} --dry-run"), 0, &["5 shards"]).await;
-        assert_eq!(plan.contains(r#"{app="a1"}"#), expected.0 > 0, "{plan}");
+        assert!(plan.contains(r#"{app="a1"}"#) && plan.contains("keeps it open") == (expected.0 == 0), "{plan}");
         let done = document(&new, &restore).await;
         let series = new.http.json("/api/v1/query", &[("query", "user")]).await;
         let requests = new.http.json("/loki/api/v1/delete", &[]).await;
