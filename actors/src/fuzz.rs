@@ -356,6 +356,7 @@ fn message_seeds() -> Vec<Vec<u8>> {
     let join = proto::JoinRequest { cluster: "c".to_owned(), node: Some(node(7).into()) };
     vec![
         proto::SubmitReply { results }.encode_to_vec(),
+        proto::SubmitRequest { deletion_changes: Some(7), ..Default::default() }.encode_to_vec(),
         proto::ListBlocksReply {
             position: 3,
             blocks: vec![block],

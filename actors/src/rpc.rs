@@ -41,6 +41,7 @@ mod tests {
     #[test]
     fn the_messages_of_shared_writes_and_of_reads_from_followers_are_fixed() {
         assert_eq!(hex(&SubmitManyRequest { requests: vec![SubmitRequest::default()] }), "0a00");
+        assert_eq!(hex(&SubmitRequest { deletion_changes: Some(0), ..Default::default() }), "1800");
         assert_eq!(hex(&SubmitManyReply { index: 2, results: vec![PartResult::default()] }), "08021200");
         let fragment = FragmentRequest { any_replica: true, points: vec![300], ..Default::default() };
         assert_eq!(hex(&fragment), "48015202ac02");

@@ -13,6 +13,7 @@ use trine_raft::{ProposeError, Readers};
 use super::services::Services;
 use super::{blocks, expiry, flush, questions, settings, upgrade};
 use crate::context::NodeContext;
+use crate::deletion::lease;
 use crate::error::chain;
 use crate::error::wire_text::Refusal;
 use crate::rpc::MESSAGE_BYTES_MAX;
@@ -29,6 +30,7 @@ use crate::rpc::proto::{
 };
 use crate::rpc::proto::{AskReply, AskRequest, SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
+use crate::shard::SubmitError;
 use crate::{meta, scraper};
 
 /// Bytes of a block in one message.
@@ -54,8 +56,16 @@ impl NodeService {
 
     async fn store(&self, request: SubmitRequest) -> Result<Vec<PartResult>, Status> {
         self.check(request.to.as_ref())?;
-        let submits = request.parts.into_iter().map(|p| self.services.router.submit(p.shard, p.part));
-        Ok(join_all(submits).await.into_iter().map(to_proto).collect())
+        let count = request.parts.len();
+        let submits = join_all(request.parts.into_iter().map(|p| self.services.router.submit(p.shard, p.part)));
+        let results = match request.deletion_changes {
+            None => Some(submits.await),
+            // Boxed, so that other writes do not carry this large future.
+            Some(known) => Box::pin(lease::receive(&self.context, known, submits)).await,
+        };
+        // This refusal reaches the writer of the copies, which checks the deletions again before its next try.
+        let results = results.unwrap_or_else(|| vec![Err(SubmitError::Busy { what: "the receiver of copies" }); count]);
+        Ok(results.into_iter().map(to_proto).collect())
     }
 
     /// Refuses requests for another cluster or node: addresses get reused.

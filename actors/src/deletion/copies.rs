@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tracing::{error, warn};
 use trine_store::memory::Account;
 use trine_store::model::tenant::Companion;
@@ -107,12 +107,12 @@ impl CopyGuard {
         }
         let lease_end = lease::take(context).await.ok_or(NotCopied::NoLease)?;
         self.check(context)?;
-        let outcome = timeout_at(lease_end, write).await;
+        let outcome = lease::within(lease_end, write).await;
         for request in self.repeats(&context.meta(), context.clocks.trusted_ms()) {
             repeat(context, &request).await;
         }
         self.check(context)?;
-        outcome.map_err(|_| NotCopied::Late)
+        outcome.ok_or(NotCopied::Late)
     }
 
     /// The requests that must be repeated.

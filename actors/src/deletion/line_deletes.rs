@@ -85,9 +85,8 @@ impl Worker for Task {
             Work::Announce(id) => advance(&self.context, id).await?,
             Work::Remove(id) => {
                 if !self.has_outwaited_copies {
-                    // A shard that is down must not hold up the removal in the others, so this is tried once.
+                    outwait_copies(&self.context, id).await;
                     self.has_outwaited_copies = true;
-                    outwait_copies(&self.context, id).await?;
                 }
                 remove(&self.context, id).await?;
             }
@@ -143,17 +142,13 @@ fn is_wiped(meta: &MetaState, request: &LineDelete) -> bool {
 }
 
 /// Returns once no copy of the request's data is on its way. Writers with later leases leave that data out.
-async fn outwait_copies(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
+async fn outwait_copies(context: &NodeContext, id: u64) {
     let meta = context.meta();
-    let Some(request) = meta.line_deletes.get(id) else { return Ok(()) };
-    let LineDeleteState::Removing { left } = &request.state else { return Ok(()) };
+    let Some(request) = meta.line_deletes.get(id) else { return };
     // The metadata has this mark before a tenant's first copy.
     if meta.savings.of(&request.tenant).is_some_and(|own| own.has_kept) && !has_bug(context, "late-copies") {
         sleep(LEASES_OVER).await;
-        // A stalled leader may not have read a write yet. This entry changes nothing, and lets that write go first.
-        apply(context, request, DeleteStep::Hide, left.clone()).await?;
     }
-    Ok(())
 }
 
 /// Has the shards begin a removal, and records their progress.

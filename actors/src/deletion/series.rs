@@ -20,7 +20,7 @@ use crate::host::level::Level;
 use crate::jobs::{Failure, InRestore, JobSpec, Jobs, Next, Owner};
 use crate::meta::{self, Command};
 use crate::rpc::proto;
-use crate::shard::ShardHandle;
+use crate::shard::{ShardHandle, SubmitError};
 
 /// Time that a request waits for all shards.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
@@ -152,6 +152,13 @@ impl LeaderQuestion for proto::DeleteRequest {
     }
 }
 
+async fn propose_after(handle: &ShardHandle, barrier: Option<Vec<u8>>, entry: Vec<u8>) -> Result<u64, SubmitError> {
+    if let Some(barrier) = barrier {
+        handle.propose(barrier, true).await?;
+    }
+    handle.propose(entry, true).await
+}
+
 /// Proposes a request in those of its shards that this node leads.
 pub(crate) async fn answer_delete(
     context: &NodeContext,
@@ -183,7 +190,10 @@ pub(crate) async fn answer_delete(
     let (busy, able): (Vec<_>, Vec<_>) = able.into_iter().partition(removes);
     reply.shards_hiding = busy.iter().map(|h| h.shard).collect();
     reply.shards_done = reply.shards_hiding.clone();
-    let proposed = able.iter().map(|h| async { (*h, h.propose(entry.clone(), true).await) });
+    // A stalled shard may have to propose a kept copy again. This entry changes nothing, and lets that copy go first.
+    let barrier = lines.as_ref().filter(|step| step.step == DeleteStep::Remove);
+    let barrier = barrier.map(|step| encode_delete_lines(&LinesStep { step: DeleteStep::Hide, ..step.clone() }));
+    let proposed = able.iter().map(|h| async { (*h, propose_after(h, barrier.clone(), entry.clone()).await) });
     for (handle, result) in join_all(proposed).await {
         if let Err(error) = result {
             reply.errors.push(format!("shard {}: {error}", handle.shard));

@@ -55,6 +55,8 @@ pub(crate) struct Router {
     generators: Arc<Generators>,
     tick: Arc<Tick>,
     pub(crate) late: Arc<LateSamples>,
+    /// Set only by [`Self::for_copies`].
+    deletion_changes: Option<u64>,
 }
 
 impl Router {
@@ -64,7 +66,12 @@ impl Router {
         limits: Arc<Limits>,
         generators: Arc<Generators>,
     ) -> Self {
-        Self { context, hot, limits, generators, tick: Arc::default(), late: Arc::default() }
+        Self { context, hot, limits, generators, tick: Arc::default(), late: Arc::default(), deletion_changes: None }
+    }
+
+    /// Returns a router whose writes other nodes refuse unless the requests to delete have had so many changes (ADR 0064).
+    pub(crate) fn for_copies(&self, deletion_changes: Option<u64>) -> Self {
+        Self { deletion_changes, ..self.clone() }
     }
 
     /// Hands a part to a shard's replica on this node.
@@ -228,6 +235,7 @@ impl Router {
                 .iter()
                 .map(|(_, shard, part)| proto::ShardPart { shard: *shard, part: part.clone() })
                 .collect(),
+            deletion_changes: self.deletion_changes,
         };
         let reply = match due.filter(|_| self.context.meta().level >= Level::THIRD) {
             Some(due) => self.tick.submit((node, client), request, due).await?,

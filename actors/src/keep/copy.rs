@@ -24,6 +24,7 @@ use super::Copier;
 use super::window::{next_stretch, ns, with_margin};
 use crate::backup::time_text;
 use crate::deletion::copies::CopyGuard;
+use crate::deletion::lease;
 use crate::error::WriteError;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
@@ -42,7 +43,7 @@ const TRACES_MAX: u64 = 50_000;
 const TRACE_BYTES: u64 = 1024;
 /// Bytes of one write.
 const WRITE_BYTES: usize = 512 << 10;
-/// Tries of a write while a shard has no memory for it.
+/// Tries of a write while a shard has no memory for it, or knows more deletions.
 const BUSY_TRIES: u32 = 10;
 /// Time by which the clock behind a cut-off may be ahead of this one.
 const CLOCKS_APART_MS: u64 = 60_000;
@@ -281,6 +282,8 @@ impl<'a> Job<'a> {
         let bugs = context.virtual_host.as_ref().map(|host| host.bugs()).unwrap_or_default();
         let mut tries = 1;
         loop {
+            // This comes before the guard's check, which thus covers all the changes that it counts.
+            let router = router.for_copies(lease::known_changes(context));
             let write = async {
                 #[cfg(debug_assertions)]
                 bugs.pass("copy-write").await;
