@@ -62,7 +62,9 @@ impl Copier {
             sleep(LOOK_EVERY).await;
             self.forget();
             let horizon_ms = self.now_ms().map_or(i64::MAX, horizon_ms);
-            if Instant::now() >= due && self.slowest().into_values().any(|until_ms| until_ms < horizon_ms) {
+            // A known position in the future would let traces expire before their copy.
+            let is_outdated = |until_ms| until_ms < horizon_ms || self.is_future(until_ms);
+            if Instant::now() >= due && self.slowest().into_values().any(is_outdated) {
                 due = Instant::now() + ASK_EVERY;
                 self.survey().await;
             }
