@@ -212,6 +212,7 @@ impl Health for ClusterBackend {
             certificates: self.certificates.warnings(),
             is_open: self.cluster.is_open(),
             is_backup_damaged: self.cluster.backup_health().damaged_files > 0,
+            has_rules_off: self.cluster.ruler_config().no_rules,
             is_halted: self.cluster.meta().is_halted(),
             is_restore_unconfirmed: self.cluster.meta().is_unconfirmed(),
             restless: self.cluster.restless_shard(),

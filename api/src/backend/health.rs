@@ -41,6 +41,8 @@ pub struct Troubles {
     pub is_backup_damaged: bool,
     /// Another cluster with this id has used the folder of the backups or of the tier.
     pub is_halted: bool,
+    /// The node was started with `--no-rules`.
+    pub has_rules_off: bool,
     /// Names of tokens that expire within two weeks.
     pub expiring: Vec<String>,
     /// Warnings about certificates that end within two weeks, or have ended.
@@ -61,6 +63,10 @@ impl Troubles {
     /// What to do about a node that believes everybody.
     pub const OPEN_PORT: &str = "Everybody who reaches the node-to-node port (listen.rpc) can read and change all data. \
         Give all nodes the same cluster.key.";
+
+    /// Advice for a node that runs no rules.
+    pub const NO_RULES: &str =
+        "This node runs no rules, so it sends no alerts. Start it without --no-rules and recovery.no_rules.";
 
     /// Advice for a cluster with damaged backups.
     pub const DAMAGED_BACKUP: &str = "Files of the backups are damaged, and `trine backup list` names them. Make a backup, \

@@ -112,6 +112,9 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
     if troubles.is_backup_damaged {
         texts.push(Troubles::DAMAGED_BACKUP.to_owned());
     }
+    if troubles.has_rules_off {
+        texts.push(Troubles::NO_RULES.to_owned());
+    }
     if troubles.is_halted {
         texts.push(Troubles::HALTED.to_owned());
     }

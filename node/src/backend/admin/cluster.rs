@@ -15,8 +15,6 @@ use crate::backend::ClusterBackend;
 use crate::error::chain;
 
 const LOST_BLOCKS: &str = "Blocks are damaged or missing, so some answers are partial. See `trine admin healing`.";
-const NO_RULES: &str =
-    "This node runs no rules, so it sends no alerts. Start it without --no-rules and recovery.no_rules.";
 const PANICKED: &str = "This node has met a defect since its start. Find `panicked at` in its log, and report it.";
 
 #[async_trait]
@@ -27,7 +25,7 @@ impl ClusterAdmin for ClusterBackend {
         let lacks_blocks = |shard: &u32| leader_of(*shard).is_some_and(|(_, replica)| replica.blocks_lost > 0);
         let warnings = [
             (meta.shards.keys().any(lacks_blocks), LOST_BLOCKS),
-            (self.cluster.ruler_config().no_rules, NO_RULES),
+            (self.cluster.ruler_config().no_rules, Troubles::NO_RULES),
             (trine_query::panics::count() > 0, PANICKED),
             (self.cluster.is_open(), Troubles::OPEN_PORT),
             (meta.is_halted(), Troubles::HALTED),

@@ -50,7 +50,8 @@ impl OperationsAdmin for ClusterBackend {
             generation: request.generation,
             may_crowd_zone: request.force,
         };
-        let wish = wish(request).map_err(NotChanged::Invalid)?;
+        let reading = ReadOptions { ignore_filters: !self.cluster.scatter().has_filters(), ..ReadOptions::default() };
+        let wish = wish(request, reading).map_err(NotChanged::Invalid)?;
         if let Wish::Backfill(BackfillWish { rules, .. }) = &wish {
             let check = |group| self.check_chains_of_group(rules.language, group);
             rules.groups.iter().try_for_each(check).map_err(crate::backend::chains::invalid)?;
@@ -80,7 +81,7 @@ impl OperationsAdmin for ClusterBackend {
     }
 }
 
-fn wish(request: OperationRequest) -> Result<Wish, String> {
+fn wish(request: OperationRequest, reading: ReadOptions) -> Result<Wish, String> {
     if request.force && !matches!(request.kind, OperationKind::Move | OperationKind::Replace) {
         return Err("only move and replace take force".to_owned());
     }
@@ -90,7 +91,9 @@ fn wish(request: OperationRequest) -> Result<Wish, String> {
         OperationKind::Restore => tasks::restore(request),
         OperationKind::Split => tasks::split(request),
         OperationKind::Keep => Err("keep begins by itself; add a rule with `trine keep add`".to_owned()),
-        OperationKind::Backfill => tasks::check_unused(&request).and_then(|()| backfill(request)).map(Wish::Backfill),
+        OperationKind::Backfill => {
+            tasks::check_unused(&request).and_then(|()| backfill(request, reading)).map(Wish::Backfill)
+        }
         OperationKind::Rebalance
         | OperationKind::Repair
         | OperationKind::Drain
@@ -125,7 +128,7 @@ fn moves(request: OperationRequest) -> Result<Wish, String> {
     wish.map_err(str::to_owned)
 }
 
-fn backfill(request: OperationRequest) -> Result<BackfillWish, String> {
+fn backfill(request: OperationRequest, reading: ReadOptions) -> Result<BackfillWish, String> {
     let OperationRequest { rules, language, tenant, start_unix_ms, end_unix_ms, replace, .. } = request;
     let (Some(text), Some(start_ms)) = (rules, start_unix_ms) else {
         return Err("backfill takes rules, the text of a rule file, and start_unix_ms".to_owned());
@@ -135,7 +138,7 @@ fn backfill(request: OperationRequest) -> Result<BackfillWish, String> {
         Some("logql") => Language::LogQl,
         Some(other) => return Err(format!("language is promql or logql, got {other:?}")),
     };
-    let groups = read_file(&text, language, ReadOptions::default()).map_err(|errors| {
+    let groups = read_file(&text, language, reading).map_err(|errors| {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         errors.join("\n")
     })?;
@@ -334,6 +337,7 @@ mod tests {
         let nodes = vec!["n4".to_owned()];
         let drain =
             OperationRequest { kind: OperationKind::Drain, nodes: nodes.clone(), ..OperationRequest::default() };
+        let wish = |request| wish(request, ReadOptions::default());
         assert_eq!(wish(drain.clone()), Ok(Wish::Drain { nodes: nodes.clone() }));
         assert!(wish(OperationRequest { by: name("n5"), ..drain.clone() }).unwrap_err().contains("drain takes nodes"));
         let replace = OperationRequest { kind: OperationKind::Replace, by: name("n5"), ..drain.clone() };

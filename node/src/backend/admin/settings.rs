@@ -95,6 +95,9 @@ impl SettingsAdmin for ClusterBackend {
         let texts = request.settings.iter().map(|(name, text)| (name.as_str(), text.as_str()));
         let change = SettingsChange::parse_all(request.tenant.as_deref(), texts, &request.tenants);
         let change = change.map_err(|error| NotChanged::Invalid(error.to_string()))?;
+        if self.cluster.scatter().has_filters() {
+            change.refuse_filters().map_err(|error| NotChanged::Invalid(error.to_string()))?;
+        }
         if change.values.get(&Setting::AccessMode) == Some(&Some(SettingValue::Number(REQUIRED)))
             && !has_admin(&self.cluster, "")
         {
