@@ -247,6 +247,8 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
             samples: work.samples,
         });
     }
+    let (open_deletions, deletions): (Vec<_>, Vec<_>) =
+        view.deletions.known.into_iter().map(backups::deletion).partition(|deletion| deletion.open);
     let mut document = AdminOperation {
         kind: match &operation.work {
             Work::Rebalance => OperationKind::Rebalance,
@@ -279,7 +281,8 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
         shares,
         backfill,
         id: Some(operation.id),
-        deletions: view.deletions.known.into_iter().map(backups::deletion).collect(),
+        deletions,
+        open_deletions,
         warnings: view.deletions.warnings,
         ..AdminOperation::default()
     };
