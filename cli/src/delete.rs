@@ -135,7 +135,7 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
         out::note(format_args!("Without --since, the deletion rewrites all blocks of {signal}."))?;
     }
     let mut ids = std::mem::take(&mut new.trace_ids).into_iter();
-    let (mut parts, mut has_deleted) = (Vec::new(), false);
+    let (mut parts, mut same, mut has_deleted) = (Vec::new(), Vec::new(), false);
     loop {
         new.trace_ids = ids.by_ref().take(DeleteTraces::IDS_MAX).collect();
         let receipt: Receipt = {
@@ -144,6 +144,7 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
             node.ask_new_route("delete", node.request(Method::POST, DELETIONS).json(&new))?
         };
         has_deleted |= receipt.copies.is_some();
+        same.extend_from_slice(&receipt.same_requests);
         // The error below tells people of an empty receipt.
         if has_deleted || new.dry_run || selection.json || !ids.as_slice().is_empty() {
             let has_range = new.start_ms.or(new.end_ms).is_some();
@@ -165,7 +166,8 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
     if !has_deleted && !new.dry_run {
         let advice =
             "check the query, the times and --tenant, or see `trine delete list`; expired data needs --expired";
-        return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}")));
+        let same = text::same_requests(&same).map(|sentence| format!(". {sentence}")).unwrap_or_default();
+        return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}{same}")));
     }
     Ok(())
 }

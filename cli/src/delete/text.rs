@@ -19,6 +19,7 @@ pub(super) fn receipt(receipt: &Receipt, has_range: bool) -> String {
     if receipt.is_empty() && receipt.copies.is_some() {
         lines.push("The count leaves out expired data, which this deletion erases from the disks.".to_owned());
     }
+    lines.extend(same_requests(&receipt.same_requests));
     lines.extend(ids(&receipt.trace_ids));
     if !receipt.unknown_trace_ids.is_empty() {
         lines.push("Not found, or already expired:".to_owned());
@@ -41,6 +42,11 @@ pub(super) fn receipt(receipt: &Receipt, has_range: bool) -> String {
         lines.extend(bounds(copies));
     }
     lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+pub(super) fn same_requests(ids: &[String]) -> Option<String> {
+    let words = "These open requests have the same query or ids, and hide their matches unless you cancel them";
+    (!ids.is_empty()).then(|| format!("{words}: {}", printable(&ids.join(", "))))
 }
 
 fn ids(all: &[String]) -> Vec<String> {
