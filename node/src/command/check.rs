@@ -198,6 +198,7 @@ mod tests {
         ];
         let jobs = [
             "basic_auth: {username: a, password:x987654}",
+            "basic_auth: {username: a, password: ab,x987654}",
             "static_configs: [{targets: ['http://a:x987654@127.0.0.1']}]",
             "static_configs: [{targets: ['http://a:x/987654@127.0.0.1']}]",
         ];

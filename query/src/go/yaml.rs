@@ -27,6 +27,8 @@ const IGNORED_MAX: usize = 1_000;
 /// Text that is read again because of spellings that only Go takes. Each float in place of a whole number costs one reading.
 const REREAD_BYTES_MAX: usize = 64 << 20;
 
+const STRAY_TEXT: &str = "expected `name: value` after the comma; put a text with a comma into quotes";
+
 /// A text that is not the document that it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
@@ -66,7 +68,7 @@ fn options() -> serde_saphyr::Options {
 
 /// Reads one document. An empty text is an empty mapping.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
-    parse(text).map_err(|error| error_of(&error))
+    parse(text).map_err(|error| error_of(&error, text))
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Box<serde_saphyr::Error>> {
@@ -96,7 +98,7 @@ pub fn read_all<T: DeserializeOwned>(text: &str) -> (Option<T>, Vec<Error>) {
             Err(error) => error,
         };
         let is_field = is_about_a_field(error.without_snippet());
-        let error = error_of(&error);
+        let error = error_of(&error, text);
         // The removal of a field may leave a text that is no YAML, or a list with an empty item.
         let follows = errors.last().is_some_and(|last| !is_field || error.line <= last.line);
         let (line, can_continue) = (error.line, is_field && !follows && errors.len() < ERRORS_MAX);
@@ -133,7 +135,7 @@ pub fn read_lenient<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
             Err(error) => error,
         };
         let is_unknown = matches!(error.without_snippet(), serde_saphyr::Error::SerdeUnknownField { .. });
-        let error = error_of(&error);
+        let error = error_of(&error, text);
         if !is_unknown || !remove_field(&mut lines, error.line, error.column) {
             return Err(error);
         }
@@ -168,13 +170,17 @@ pub fn write<T: Serialize>(value: &T) -> Result<String, Error> {
     serde_saphyr::to_string(value).map_err(|error| Error::new((0, 0), error.to_string()))
 }
 
-fn error_of(error: &serde_saphyr::Error) -> Error {
+fn error_of(error: &serde_saphyr::Error, text: &str) -> Error {
     let error = error.without_snippet();
     let place = error.location().map_or((0, 0), |at| (at.line(), at.column()));
-    let message = match error {
-        serde_saphyr::Error::SerdeUnknownField { field, expected, .. } => {
-            unknown("field", &without_value(field), expected.iter().copied())
+    // The parser's own text for an error behind an alias would quote the whole name.
+    if let serde_saphyr::Error::SerdeUnknownField { field, expected, .. } = error.original_error() {
+        if may_be_rest_of_value(field, text, place.0) {
+            return Error::new(place, STRAY_TEXT);
         }
+        return Error::new(place, unknown("field", &without_value(field), expected.iter().copied()));
+    }
+    let message = match error {
         serde_saphyr::Error::SerdeUnknownVariant { variant, expected, .. } => {
             unknown("value", variant, expected.iter().copied())
         }
@@ -183,6 +189,15 @@ fn error_of(error: &serde_saphyr::Error) -> Error {
         other => expected(other.original_error()).map_or_else(|| text_of(other), |form| format!("expected {form}")),
     };
     Error::new(place, message)
+}
+
+/// Whether the name of a field may be a part of a secret. In braces, `password: ab,cd` has the field `cd`.
+fn may_be_rest_of_value(name: &str, text: &str, line: u64) -> bool {
+    let is_bare = |piece: &str| piece.trim_start().strip_prefix(name).is_some_and(|rest| !rest.starts_with(':'));
+    let has_bare = |text: &str| text.split(',').skip(1).any(is_bare);
+    let line = text.lines().nth(line.saturating_sub(1) as usize).unwrap_or_default();
+    // The line of an alias does not have the field.
+    has_bare(if line.contains(&format!("{name}:")) { line } else { text })
 }
 
 /// The form that a value should have, in the words of a user. The parser names types of Rust and its own events.
@@ -295,5 +310,24 @@ mod tests {
         }
         assert!(read::<Vec<u8>>("a: 1").unwrap_err().message.starts_with("expected a list, such as"));
         assert_eq!(read::<bool>("'true'").unwrap_err().message, "expected true or false, without quotes");
+    }
+
+    #[test]
+    fn an_error_does_not_quote_the_rest_of_a_value_behind_a_comma() {
+        for text in [
+            "{regex: ab,hush}",
+            "{regex: ab, hush,more, count: 1}",
+            "{regex: ab,hush:more}",
+            "{regex: ab,ex}",
+            "{regex: ab,\n  hush}",
+            "labels: &a {regex: ab,hush}\n<<: *a",
+        ] {
+            assert_eq!(read::<Document>(text).unwrap_err().message, STRAY_TEXT, "{text}");
+            assert_eq!(read_all::<Document>(text).1[0].message, STRAY_TEXT, "{text}");
+        }
+        for text in ["{regex: a,cont: 1}", "regex: a,cont\ncont: 1"] {
+            let error = read::<Document>(text).unwrap_err();
+            assert!(error.message.contains("did you mean \"count\""), "{text}: {error}");
+        }
     }
 }
