@@ -17,7 +17,6 @@ impl LineSelector {
     /// Fails with [`Error::Parse`], also for a stage that is no line filter.
     pub fn parse(text: &str) -> Result<Self> {
         let log = parse_log(text)?;
-        log.refuse_filters("a selector of lines that are not stored yet")?;
         let filters = log.stages.iter().map(|stage| match stage {
             Stage::LineFilter(filter) => {
                 LineMatcher::compile(filter).map_err(|refused| Error::Parse { message: refused.0 })
@@ -31,5 +30,16 @@ impl LineSelector {
     pub fn matches<'l>(&self, label: impl Fn(&str) -> Option<&'l str>, line: &[u8]) -> bool {
         self.matchers.iter().all(|matcher| matcher.matches(label(&matcher.name).unwrap_or_default()))
             && self.filters.iter().all(|filter| filter.keeps_bytes(line))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_of_a_filter_across_signals_is_a_plain_label() {
+        let selector = LineSelector::parse(r#"{__logql__="x"}"#).unwrap();
+        assert!(selector.matches(|_| Some("x"), b"") && !selector.matches(|_| None, b""));
     }
 }
