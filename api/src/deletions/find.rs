@@ -130,7 +130,8 @@ async fn series(call: &Call, ctx: &QueryContext, new: &NewDeletion) -> Result<Fo
     }
     let range_ms = range_ms(new, TIME_MS_MAX)?;
     if !call.api.config().admin_api {
-        return Err(ApiError::Conflict("this node deletes no series; set metrics.admin_api=true".to_owned()));
+        let reason = "this node deletes no series; set metrics.admin_api=true in its configuration, and restart it";
+        return Err(ApiError::Conflict(reason.to_owned()));
     }
     let sets = std::slice::from_ref(&matchers);
     let series = promql::series(&call.scatter(), ctx, sets, range_ms.0, range_ms.1, 0).await?.value.len() as u64;
