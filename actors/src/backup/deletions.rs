@@ -224,6 +224,7 @@ impl Point {
             }
         }
         let table = Arc::make_mut(&mut tables.line_deletes);
+        table.hide_again();
         for repeat in repeats {
             if repeat.state != LineDeleteState::Cancelled {
                 table.adopt_repeat(repeat);

@@ -190,6 +190,13 @@ impl LineDeletes {
         }
     }
 
+    /// Has a restore announce the hidden requests again. A shard whose clock was ahead is restored without their step.
+    pub(crate) fn hide_again(&mut self) {
+        for request in self.requests.iter_mut().filter(|request| request.state == LineDeleteState::Hidden) {
+            request.state = LineDeleteState::Hiding;
+        }
+    }
+
     /// Forgets the reports of another cluster's nodes, in the tables of a restore.
     pub(super) fn restart_wipes(&mut self) {
         for request in &mut self.requests {

@@ -58,7 +58,7 @@ fn an_open_request_is_listed_and_ends_only_if_it_was_cancelled_or_is_named() {
 #[test]
 fn the_steps_in_the_logs_settle_a_request_that_the_tables_miss() {
     use DeleteStep::{Cancel, Hide};
-    let open = || vec![request(1, Hiding)];
+    let open = || vec![request(1, LineDeleteState::Hidden)];
     for (case, restored, steps, later, expected) in [
         ("made and cancelled between two tables", vec![], vec![Hide, Cancel], Some(vec![]), Some(Cancelled)),
         ("cancelled in a gap of the logs", vec![], vec![Hide], Some(vec![]), Some(Cancelled)),
