@@ -98,7 +98,8 @@ impl Cluster {
         let has_files = ruler.config_file.is_some() || ruler.operator.is_some();
         let has_rules = contents.rule_groups > 0 || (has_files && ruler.tenant == tenant);
         let has_patterns = meta.tokens.iter().flat_map(|token| &token.tenants).any(|name| name.contains('*'));
-        let has_requests = meta.line_deletes.requests().iter().any(|request| request.tenant == tenant);
+        let mut requests = meta.line_deletes.requests().iter().filter(|request| request.tenant == tenant);
+        let has_requests = requests.any(|request| request.is_in_shards() || meta.has_made_backups());
         let has_spreads = meta.places.spreads.iter().any(|row| row.tenant == tenant);
         let mut operations = meta.balance.open.iter().chain(&meta.balance.past);
         let has_backfills = operations.any(|one| matches!(&one.work, Work::Backfill(own) if own.tenant == tenant));
@@ -116,7 +117,10 @@ impl Cluster {
                 "its alerts and silences in the Alertmanagers, and the state of a rule group whose node is down",
             ),
             (has_patterns, "tokens with a pattern that fits the name; they count again once you release it"),
-            (has_requests, "the queries and trace ids of its earlier deletions, which restores need"),
+            (
+                has_requests,
+                "the queries and trace ids of its earlier deletions, if these are open or the cluster has backups",
+            ),
             (has_backfills, "the rules of its backfills, in the history of operations"),
             (has_spreads, "the labels of its spread log streams; see `trine admin spread`"),
         ];

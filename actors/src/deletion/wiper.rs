@@ -47,11 +47,11 @@ enum Hindrance {
     Busy(u32),
     #[error("a backup is running")]
     Backup,
-    #[error("their late kept copies are still being removed")]
+    #[error("late kept copies are still being removed")]
     Copies,
     #[error("a replica or the archive of backups still needs old segments of the write-ahead log")]
     Log,
-    #[error("{} may have them; remove it if it is a snapshot or in quarantine, and nobody needs it", .0.display())]
+    #[error("{} may have a copy; remove it if it is a snapshot or in quarantine, and nobody needs it", .0.display())]
     Kept(PathBuf),
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -74,7 +74,7 @@ impl Wait {
         let pause = if self.began.elapsed() < USUAL_WAIT {
             PAUSE
         } else {
-            self.backoff.fail(Failure::new(format!("deleted traces are not erased yet: {}", chain(&hindrance))))
+            self.backoff.fail(Failure::new(format!("deleted data is not erased yet: {}", chain(&hindrance))))
         };
         tokio::time::sleep(pause).await;
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use trine_store::limits::{DeleteLines, DeleteTraces};
-use trine_store::model::tenant::Companion;
+use trine_store::model::tenant::{Companion, owner_of};
 use trine_store::model::{STORED_TENANT_BYTES_MAX, Signal};
 
 use super::command::Reply;
@@ -281,6 +281,12 @@ impl LineDeletes {
             }
             _ => {}
         }
+    }
+
+    /// Drops the processed requests of a deleted tenant.
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
+        self.requests.retain(|request| request.is_open() || owner_of(&request.tenant) != tenant);
+        self.changes += 1;
     }
 
     /// Keeps the newest processed requests.

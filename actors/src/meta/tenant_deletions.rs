@@ -246,8 +246,16 @@ impl MetaState {
         if matches!(next, Removing | Removed) {
             self.forget_tenant(&tenant);
         }
+        // A restore that keeps the tenant must repeat its requests, and would take a missing one for cancelled.
+        if matches!(next, Removed | Released) && !self.has_made_backups() {
+            Arc::make_mut(&mut self.line_deletes).forget_tenant(&tenant);
+        }
         Arc::make_mut(&mut self.tenant_deletions).set_state(deletion.id, next);
         Ok(())
+    }
+
+    pub(crate) fn has_made_backups(&self) -> bool {
+        self.backups.directory.is_some() || self.folders != super::Folders::default()
     }
 
     /// Whether an open request or backfill would change the data of the next tenant of a name.

@@ -117,7 +117,7 @@ fn entries_about_blocks_that_nobody_makes_are_refused() {
 
 proptest! {
     #[test]
-    fn garbage_never_panics(mut bytes: Vec<u8>, kind in 0u8..17) {
+    fn garbage_never_panics(mut bytes: Vec<u8>, kind in 0u8..18) {
         if kind > 0 { bytes.splice(0..0, [1, kind]); }
         let _unchecked = Entry::decode(&bytes);
     }

@@ -3,8 +3,8 @@ use super::TenantChange::{Cancel, Finish, Release, Request, Wiped};
 use super::TenantState::{Cancelled, Cancelling, Locked, Opening, Released, Removed, Removing, Wiping};
 use super::*;
 use crate::meta::{
-    Command, Export, NodeRecord, SavedView, SettingsChange, SettingsTable, StoredGroup, TokenRecord, decode_export,
-    encode, encode_export,
+    Command, Export, LineDelete, LineDeleteState, NodeRecord, SavedView, SettingsChange, SettingsTable, StoredGroup,
+    TokenRecord, decode_export, encode, encode_export,
 };
 
 fn request(tenant: &str) -> TenantChange {
@@ -76,6 +76,37 @@ fn a_name_is_free_only_after_all_wipes_and_its_release() {
     assert_eq!(change(&mut meta, request("a")), Ok(Released), "a late retry must not hit the next tenant");
     assert_eq!([2, 3].map(|made_ms| meta.tenant_deletions.is_of_former("a", made_ms)), [true, false]);
     assert_eq!(["a~kept", "b"].map(|name| meta.tenant_deletions.end_of_former_ms(name)), [Some(3), None]);
+}
+
+#[test]
+fn earlier_requests_stay_only_for_restores_and_open_ones_hold_up_the_release() {
+    for (state, directory, expected) in [
+        (LineDeleteState::Processed, None, (Ok(Released), vec!["b"])),
+        (LineDeleteState::Processed, Some("/b"), (Ok(Released), vec!["a", "b"])),
+        (LineDeleteState::Hidden, None, (Err(Refusal::TenantHasWork { tenant: "a".into() }), vec!["a", "b"])),
+    ] {
+        let mut meta = MetaState { level: Level::FOURTH, ..MetaState::default() };
+        meta.backups.directory = directory.map(str::to_owned);
+        for (id, name) in [(1, "a"), (2, "b")] {
+            let earlier = LineDelete {
+                id,
+                tenant: name.into(),
+                query: "{}".into(),
+                start_ns: 0,
+                end_ns: 1,
+                made_ms: 1,
+                due_ms: 1,
+                state: state.clone(),
+            };
+            Arc::make_mut(&mut meta.line_deletes).adopt(earlier);
+        }
+        for step in [request("a"), Finish(Locked), Finish(Removing), Finish(Wiping), Finish(Opening)] {
+            change(&mut meta, step).unwrap();
+        }
+        let released = change(&mut meta, Release);
+        let left = Vec::from_iter(meta.line_deletes.requests().iter().map(|earlier| earlier.tenant.as_str()));
+        assert_eq!((released, left), expected, "{state:?} with backups in {directory:?}");
+    }
 }
 
 #[test]
