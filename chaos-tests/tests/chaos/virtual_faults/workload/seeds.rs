@@ -5,15 +5,15 @@ use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use std::{env, thread};
+use std::{env, iter, thread};
 
 use super::features::Features;
 use super::journal::{Journal, Record, Wrong};
 use super::run::{self, Plan};
 use crate::virtual_time;
 
-/// Real time after which a run counts as hung. A stopped virtual clock fires no timeout.
-const HUNG_AFTER: Duration = Duration::from_secs(480);
+/// Real time for one virtual second, after which a run counts as hung. A stopped virtual clock fires no timeout.
+const HUNG_AFTER: Duration = Duration::from_secs(60);
 /// Unoptimised futures of five runtimes lie on one stack.
 const STACK_BYTES: usize = 64 << 20;
 
@@ -89,14 +89,22 @@ fn play_in_thread(plan: Plan, log: File) -> Record {
     let tick = Duration::from_millis(number("TRINE_WORKLOAD_TICK_MS", 5));
     let journal = Journal::default();
     let shared = journal.clone();
-    let (running, ended) = mpsc::channel::<()>();
+    let (beat, beats) = mpsc::channel::<()>();
     let builder = thread::Builder::new().name(format!("seed-{}", plan.seed)).stack_size(STACK_BYTES);
     let player = builder.spawn(move || {
-        let _running = running;
-        virtual_time::run_with(tick, Arc::new(log), run::play(plan, shared));
+        virtual_time::run_with(tick, Arc::new(log), async move {
+            tokio::task::spawn_local(async move {
+                while beat.send(()).is_ok() {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            });
+            Box::pin(run::play(plan, shared)).await;
+        });
     });
-    let failure = match ended.recv_timeout(HUNG_AFTER) {
-        Err(RecvTimeoutError::Timeout) => Some("the run hangs"),
+    let failure = match iter::repeat_with(|| beats.recv_timeout(HUNG_AFTER)).find_map(Result::err) {
+        Some(RecvTimeoutError::Timeout) => {
+            Some("the virtual clock stands; a task spins, or a thread waits for a timer")
+        }
         _ => player.unwrap().join().is_err().then_some("the run panicked; its message is above"),
     };
     let mut record = journal.record().clone();
