@@ -24,10 +24,11 @@ pub(super) enum Feature {
     SplitInOutage,
     LateCopy,
     HiddenCopy,
+    RestoredRequest,
 }
 
 /// Each feature with its name, and the percentage of the seeds that have it. Those that take long are rare.
-const TABLE: [(Feature, &str, u32); 18] = [
+const TABLE: [(Feature, &str, u32); 19] = [
     (Feature::Faults, "faults", 100),
     (Feature::Clocks, "clocks", 50),
     (Feature::Moves, "moves", 40),
@@ -46,6 +47,7 @@ const TABLE: [(Feature, &str, u32); 18] = [
     (Feature::SplitInOutage, "split-in-outage", 5),
     (Feature::LateCopy, "late-copy", 5),
     (Feature::HiddenCopy, "hidden-copy", 10),
+    (Feature::RestoredRequest, "restored-request", 5),
 ];
 
 #[derive(Clone)]

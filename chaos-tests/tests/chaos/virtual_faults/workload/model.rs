@@ -69,9 +69,10 @@ pub(super) struct Model {
     pub(super) items: Vec<Item>,
     /// A fact without an entry is absent.
     stored: BTreeMap<Fact, State>,
-    /// The same for a restore of the backup.
-    backed_up: BTreeMap<Fact, State>,
-    pub(super) is_backing_up: bool,
+    /// The same for a restore of each moment.
+    moments: Vec<BTreeMap<Fact, State>>,
+    /// Whether the last moment may be now.
+    pub(super) is_in_moment: bool,
     /// Deletions that only hide their facts, until the client cancels them.
     pub(super) cancellable: Vec<Deletion>,
     pub(super) removals: Vec<Deletion>,
@@ -103,9 +104,9 @@ impl Model {
     }
 
     pub(super) fn set(&mut self, fact: Fact, state: State) {
-        // The cut of the backup may lie on either side of the change.
-        if self.stored.insert(fact, state) != Some(state) && self.is_backing_up {
-            self.backed_up.insert(fact, State::Unknown);
+        // The moment may lie on either side of the change.
+        if self.stored.insert(fact, state) != Some(state) && self.is_in_moment {
+            self.moments.last_mut().unwrap().insert(fact, State::Unknown);
         }
     }
 
@@ -121,8 +122,9 @@ impl Model {
         let signal = deletion.signal;
         for &number in &deletion.numbers {
             for fact in [(Place::Own(signal), number), (Place::Kept(signal), number)] {
-                self.stored.entry(fact).and_modify(|state| *state = State::Absent);
-                self.backed_up.entry(fact).and_modify(|state| *state = State::Absent);
+                for states in self.moments.iter_mut().chain([&mut self.stored]) {
+                    states.entry(fact).and_modify(|state| *state = State::Absent);
+                }
                 self.due_copies.remove(&fact);
             }
             match signal {
@@ -134,13 +136,18 @@ impl Model {
         self.removals.push(deletion);
     }
 
-    pub(super) fn begin_backup(&mut self) {
-        self.backed_up = self.stored.clone();
-        self.is_backing_up = true;
+    pub(super) fn begin_moment(&mut self) {
+        self.moments.push(self.stored.clone());
+        self.is_in_moment = true;
     }
 
-    /// Goes back to the time of the backup.
-    pub(super) fn restore(&mut self) {
-        self.stored = std::mem::take(&mut self.backed_up);
+    /// Goes back to a moment. With a later gap in the archive, a restore warns that it may miss deletions of series.
+    pub(super) fn restore(&mut self, moment: usize, has_gap: bool) {
+        self.stored = std::mem::take(&mut self.moments[moment]);
+        for ((place, _), state) in &mut self.stored {
+            if has_gap && place.signal() == Signal::Metrics && *state == State::Absent {
+                *state = State::Unknown;
+            }
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! One run: the races, then clients beside faults, and then the checks of the healed cluster and of its restore.
+//! One run: the races, then clients beside faults, and then the checks of the healed cluster and of its restores.
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -15,7 +15,7 @@ use super::journal::Journal;
 use super::operations::backup::Backup;
 use super::operations::forward::Receiver;
 use super::operations::{cancel, delete, keep, ledger, read, reshape, tier, write};
-use super::races::{hidden_copy, late_copy, split_in_outage, split_in_removal};
+use super::races::{hidden_copy, late_copy, restored_request, split_in_outage, split_in_removal};
 use super::world::World;
 use crate::virtual_faults::fault::Fault;
 use crate::virtual_faults::scenario::leader_of;
@@ -51,13 +51,13 @@ pub(super) async fn play(Plan { seed, features, bug }: Plan, journal: Journal) {
     let backup = Backup::default();
     let phases = async {
         prepare(&world, &clients, receiver.as_ref()).boxed_local().await?;
-        race(&world, &clients, receiver.as_ref()).boxed_local().await?;
+        race(&world, &clients, &backup, receiver.as_ref()).boxed_local().await?;
         work(&world, &clients, &backup, rng).boxed_local().await?;
         check_healed(&world, &clients, receiver.as_ref()).boxed_local().await?;
+        world.count("virtual seconds before the restores", world.stage.history.now().as_secs() as usize);
         backup.restore(&world, &clients).boxed_local().await
     };
     let is_complete = phases.await.is_some();
-    world.count("virtual seconds", world.stage.history.now().as_secs() as usize);
     world.end();
     assert!(is_complete || !world.journal.record().violations.is_empty(), "the run ended early without a violation");
 }
@@ -78,7 +78,11 @@ async fn prepare(world: &World, clients: &[Client], receiver: Option<&Receiver>)
 }
 
 /// The races come before the faults and the keep rules, which would upset their timing.
-async fn race(world: &World, [first, second]: &[Client; 2], receiver: Option<&Receiver>) -> Option<()> {
+async fn race(world: &World, clients: &[Client; 2], backup: &Backup, receiver: Option<&Receiver>) -> Option<()> {
+    let [first, second] = clients;
+    if world.has(Feature::RestoredRequest) {
+        restored_request::play(world, clients, backup).await?;
+    }
     if world.has(Feature::SplitInRemoval) {
         split_in_removal::play(world, first).await?;
     }
@@ -95,13 +99,13 @@ async fn race(world: &World, [first, second]: &[Client; 2], receiver: Option<&Re
 }
 
 async fn work(world: &World, clients: &[Client], backup: &Backup, mut rng: StdRng) -> Option<()> {
-    let backup_after = Duration::from_millis(rng.random_range(0..10_000));
+    let pauses = [6_000_u64; 2].map(|end_ms| Duration::from_millis(rng.random_range(0..end_ms)));
     let mut tasks = vec![disturb(world, rng).boxed_local()];
     for client in clients {
         tasks.push(client.work(world).boxed_local());
     }
     if world.has(Feature::Backup) {
-        tasks.push(backup.make(world, clients, backup_after).boxed_local());
+        tasks.push(backup.make(world, clients, pauses).boxed_local());
     }
     join_all(tasks).await.into_iter().collect()
 }

@@ -12,7 +12,9 @@ use tokio::time::{Instant, sleep};
 use trine_actors::Cluster;
 use trine_actors::cluster::{Wish, WishOptions};
 use trine_actors::meta::{MetaState, Operation, OperationState, SettingsChange};
+use trine_actors::shard::directory;
 use trine_raft::Bugs;
+use trine_store::shard::{Manifest, read_manifest};
 
 use super::features::{Feature, Features};
 use super::journal::{Journal, Wrong};
@@ -206,6 +208,12 @@ impl World {
         self.demand(operation.state == OperationState::Done, Wrong::Failure, &text(&operation))?;
         Some(operation)
     }
+}
+
+/// The manifest on a node's disk, which is empty before the first seal. `None` without a replica of the shard.
+pub(super) fn manifest_of(node: &Cluster, shard: u32) -> Option<Manifest> {
+    let replica = node.meta().shards.get(&shard)?.replicas.iter().find(|held| held.node == node.node_id())?.replica;
+    Some(read_manifest(&directory(&node.config().data_dir, shard, replica)).ok().flatten().unwrap_or_default())
 }
 
 /// The result of a look at a condition. `seen` is for the report of a stall.

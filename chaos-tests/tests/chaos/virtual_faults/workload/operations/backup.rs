@@ -1,47 +1,95 @@
-//! Backs up beside the clients, and restores that time into a new cluster. Later deletions and cancellations hold there.
-use std::cell::Cell;
+//! Backs up beside the clients, and restores some moments into new clusters. Later deletions and cancellations hold there.
+use std::cell::RefCell;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use trine_actors::backup::RestoreWish;
+use trine_actors::Cluster;
+use trine_actors::backup::{BackupSummary, RestoreWish};
 use trine_actors::cluster::{BackupWish, Wish};
 
-use super::read;
+use super::{delete, ledger, read};
 use crate::virtual_faults::stage::Stage;
 use crate::virtual_faults::workload::client::Client;
-use crate::virtual_faults::workload::world::World;
+use crate::virtual_faults::workload::journal::Wrong;
+use crate::virtual_faults::workload::world::{World, text};
 use crate::virtual_time::configs;
 
-#[derive(Default)]
-pub(crate) struct Backup {
-    /// Unix ms. `None` in a run without a backup.
-    time_ms: Cell<Option<u64>>,
+/// Time on both sides of a moment in which a change may count as earlier or as later. The nodes' clocks differ by less.
+const BLUR: Duration = Duration::from_millis(700);
+
+/// A time to restore.
+#[derive(Clone, Copy)]
+struct Moment {
+    /// Unix ms.
+    time_ms: u64,
+    /// Whether a fault may have left a gap in the archived logs around it.
+    may_be_lost: bool,
 }
 
+/// The moments of a run, in the order in which the models have them.
+#[derive(Default)]
+pub(crate) struct Backup(RefCell<Vec<Moment>>);
+
 impl Backup {
-    pub(crate) async fn make(&self, world: &World, clients: &[Client], after: Duration) -> Option<()> {
-        sleep(after).await;
-        clients.iter().for_each(|client| client.model.borrow_mut().begin_backup());
-        self.time_ms.set(Some(back_up(world).await?));
-        clients.iter().for_each(|client| client.model.borrow_mut().is_backing_up = false);
+    /// Notes the moment of a backup, and a later one. Each comes after its pause.
+    pub(crate) async fn make(&self, world: &World, clients: &[Client], pauses: [Duration; 2]) -> Option<()> {
+        sleep(pauses[0]).await;
+        clients.iter().for_each(|client| client.model.borrow_mut().begin_moment());
+        let time_ms = back_up(world).await?;
+        self.end_moment(clients, Moment { time_ms, may_be_lost: false });
+        sleep(pauses[1]).await;
+        self.note_now(world, clients, true).await;
         Some(())
     }
 
-    /// Ends the old cluster. The new one has a single node, which saves time.
+    /// Notes a moment behind a backup. Its restore needs the archived logs and tables.
+    pub(crate) async fn note_now(&self, world: &World, clients: &[Client], may_be_lost: bool) {
+        clients.iter().for_each(|client| client.model.borrow_mut().begin_moment());
+        sleep(BLUR).await;
+        let time_ms = world.now_ms() as u64;
+        world.tell(&format!("note the moment {time_ms} for a restore"));
+        sleep(BLUR).await;
+        self.end_moment(clients, Moment { time_ms, may_be_lost });
+    }
+
+    fn end_moment(&self, clients: &[Client], moment: Moment) {
+        clients.iter().for_each(|client| client.model.borrow_mut().is_in_moment = false);
+        self.0.borrow_mut().push(moment);
+    }
+
+    /// Ends the old cluster, and restores each moment.
     pub(crate) async fn restore(&self, old: &World, clients: &[Client]) -> Option<()> {
-        let Some(time_ms) = self.time_ms.get() else { return Some(()) };
-        // The archive lags by seconds. After a second backup, it has all deletions for certain.
+        let moments = self.0.take();
+        if moments.is_empty() {
+            return Some(());
+        }
+        // The archive lags by seconds. After one more backup, it has all deletions for certain.
         back_up(old).await?;
+        let list = |node: Cluster| async move { node.backups(None).await.map(|all| all.backups).map_err(text) };
+        let backups: Vec<BackupSummary> = old.request("list the backups", list).await?;
+        // A restored cluster with a tier adds a folder of its own to the store.
+        let from = old.meta().backups.directory.clone().unwrap();
         old.kill_all();
-        old.tell("restore the first backup into a new cluster, whose times begin at 0");
-        let mut stage = Stage::new(0, None);
-        stage.configs = configs(stage.dir.path(), 1, 1);
-        stage.configs[0].object_store_url = Some(store(old));
-        stage.may_heal = true;
-        let new = World::new(stage, 0, old.features.clone(), old.journal.clone());
-        let checked = fill_and_check(&new, clients, time_ms).await;
-        new.end();
-        checked
+        for (index, Moment { time_ms, may_be_lost }) in moments.into_iter().enumerate() {
+            if !backups.iter().any(|backup| (backup.restorable_from_ms..=backup.time_ms).contains(&time_ms)) {
+                old.demand(may_be_lost, Wrong::Failure, &format!("{time_ms} cannot be restored from {backups:?}"))?;
+                old.count("moments in a gap of the archive", 1);
+                continue;
+            }
+            let has_gap =
+                backups.iter().any(|later| later.time_ms > time_ms && later.restorable_from_ms == later.time_ms);
+            old.count("restores before a gap of the archive", usize::from(has_gap));
+            clients.iter().for_each(|client| client.model.borrow_mut().restore(index, has_gap));
+            old.tell(&format!("restore the moment {time_ms} into a new cluster, whose times begin at 0"));
+            let new = empty_cluster(old);
+            let wish = RestoreWish { from: from.clone(), at_ms: Some(time_ms), ..RestoreWish::default() };
+            let checked = Box::pin(fill_and_check(&new, clients, wish)).await;
+            new.end();
+            checked?;
+            let is_backup = backups.iter().any(|backup| backup.time_ms == time_ms);
+            old.count(if is_backup { "checked restores of a backup" } else { "checked restores between backups" }, 1);
+        }
+        Some(())
     }
 }
 
@@ -50,25 +98,40 @@ fn store(world: &World) -> String {
 }
 
 /// Returns the time of the backup.
-async fn back_up(world: &World) -> Option<u64> {
+pub(crate) async fn back_up(world: &World) -> Option<u64> {
     world.tell("back up");
     let wish = BackupWish { to: Some(store(world)), ..BackupWish::default() };
     let id = world.begin(move |_| Some(Wish::Backup(wish))).await?;
     let operation = world.finish(&id).await?;
     let (name, time_ms) = operation.work.task().unwrap().outcome.backup.clone().unwrap();
-    world.tell(&format!("the backup {name} is done"));
+    world.tell(&format!("the backup {name} is done, and has the moment {time_ms}"));
     Some(time_ms)
 }
 
-async fn fill_and_check(world: &World, clients: &[Client], time_ms: u64) -> Option<()> {
+/// A single node saves time.
+fn empty_cluster(old: &World) -> World {
+    let mut stage = Stage::new(0, None);
+    stage.configs = configs(stage.dir.path(), 1, 1);
+    stage.configs[0].object_store_url = Some(store(old));
+    stage.may_heal = true;
+    World::new(stage, 0, old.features.clone(), old.journal.clone())
+}
+
+async fn fill_and_check(world: &World, clients: &[Client], wish: RestoreWish) -> Option<()> {
     world.start().await?;
-    let wish = RestoreWish { from: store(world), at_ms: Some(time_ms), ..RestoreWish::default() };
     let id = world.begin(move |_| Some(Wish::Restore(wish))).await?;
     world.finish(&id).await?;
+    // A replay only notes compactions. Until these have run, a former removal also hides the rows that were sent again.
+    delete::until_rewritten(world).await?;
     for client in clients {
-        client.model.borrow_mut().restore();
         read::check_all(world, client).await?;
     }
-    world.count("checked restores", 1);
-    Some(())
+    world.tell("confirm the restore");
+    world.request("confirm", |node: Cluster| async move { node.confirm_restore().await.map_err(text) }).await?;
+    for client in clients {
+        // No request is left afterwards, so none can take the data of a cancelled one later.
+        delete::until_removed(world, client).await?;
+        read::check_all(world, client).await?;
+    }
+    ledger::check(world).await
 }

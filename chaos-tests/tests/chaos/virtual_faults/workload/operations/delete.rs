@@ -2,17 +2,15 @@
 use trine_actors::Cluster;
 use trine_actors::cluster::FoundTraces;
 use trine_actors::meta::{LineDeleteState, Setting, SettingsChange};
-use trine_actors::shard::directory;
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::limits::DeleteSeries;
 use trine_store::model::Signal;
 use trine_store::model::tenant::owner_of;
-use trine_store::shard::read_manifest;
 
 use super::read::{self, ALL_LINES};
 use crate::virtual_faults::workload::client::Client;
 use crate::virtual_faults::workload::model::{Deletion, NS_PER_MS, OLD_MS, line, trace_id};
-use crate::virtual_faults::workload::world::{World, need, text};
+use crate::virtual_faults::workload::world::{World, manifest_of, need, text};
 
 /// Deletes without a cancel window.
 pub(crate) async fn for_good(world: &World, client: &Client, signal: Signal, numbers: Vec<u32>) -> Option<()> {
@@ -22,7 +20,7 @@ pub(crate) async fn for_good(world: &World, client: &Client, signal: Signal, num
 }
 
 /// Requests a deletion with a cancel window. The caller tells the model.
-pub(super) async fn request(
+pub(crate) async fn request(
     world: &World,
     client: &Client,
     signal: Signal,
@@ -98,13 +96,21 @@ pub(crate) async fn until_removed(world: &World, client: &Client) -> Option<()> 
     world.on_all("the deletions end", has_ended).await
 }
 
+/// Waits until each replica has ended the removals that it has begun.
+pub(super) async fn until_rewritten(world: &World) -> Option<()> {
+    let has_ended = |node: &Cluster| -> Result<(), String> {
+        for manifest in node.meta().shards.keys().filter_map(|shard| manifest_of(node, *shard)) {
+            let tombstones = &manifest.limits.lines.tombstones;
+            need(tombstones.iter().all(|tombstone| tombstone.removes_at.is_none()), (manifest.shard, tombstones))?;
+        }
+        Ok(())
+    };
+    world.on_all("the replicas rewrite their blocks", has_ended).await
+}
+
 /// Whether the blocks on a node's disk are free of the rows of some requests. `None` without a replica of the shard.
 pub(crate) fn has_removed(node: &Cluster, shard: u32, ids: &[u64]) -> Option<bool> {
-    let replica = node.meta().shards.get(&shard)?.replicas.iter().find(|held| held.node == node.node_id())?.replica;
-    let Ok(Some(manifest)) = read_manifest(&directory(&node.config().data_dir, shard, replica)) else {
-        return Some(ids.is_empty());
-    };
-    let limits = &manifest.limits;
+    let limits = manifest_of(node, shard)?.limits;
     Some(ids.iter().all(|id| limits.deletes.contains(id) && limits.lines.tombstones.get(*id).is_none()))
 }
 

@@ -5,7 +5,7 @@
 use trine_actors::Cluster;
 
 use crate::virtual_faults::workload::journal::Wrong;
-use crate::virtual_faults::workload::world::{World, need, text};
+use crate::virtual_faults::workload::world::{World, manifest_of, need, text};
 
 pub(crate) async fn enable(world: &World) -> Option<()> {
     world.tell("enable the tier");
@@ -27,9 +27,13 @@ pub(crate) async fn evict_and_sweep(world: &World) -> Option<()> {
         need(errors.is_empty(), &errors)
     };
     world.request("flush", flush).await?;
-    let is_cold = |node: &Cluster| {
-        let tier = node.tier_here();
-        need(tier.local_bytes == 0, &tier)
+    let is_cold = |node: &Cluster| -> Result<(), String> {
+        for manifest in node.meta().shards.keys().filter_map(|shard| manifest_of(node, *shard)) {
+            // A block that a deletion has emptied gets no object.
+            let local = manifest.blocks.iter().find(|block| block.cold.is_none() && block.facts > 0);
+            need(local.is_none(), (manifest.shard, local, node.tier_here()))?;
+        }
+        Ok(())
     };
     world.on_all("all blocks are evicted", is_cold).await?;
     let round = world.meta().tier.round;
