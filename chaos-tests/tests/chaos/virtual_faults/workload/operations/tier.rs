@@ -29,7 +29,7 @@ pub(crate) async fn evict_and_sweep(world: &World) -> Option<()> {
     world.request("flush", flush).await?;
     let is_cold = |node: &Cluster| -> Result<(), String> {
         for manifest in node.meta().shards.keys().filter_map(|shard| manifest_of(node, *shard)) {
-            // A block that a deletion has emptied gets no object.
+            // A split can leave a block of metrics without samples, which gets no object.
             let local = manifest.blocks.iter().find(|block| block.cold.is_none() && block.facts > 0);
             need(local.is_none(), (manifest.shard, local, node.tier_here()))?;
         }

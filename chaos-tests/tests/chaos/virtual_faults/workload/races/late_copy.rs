@@ -1,7 +1,7 @@
 //! A node reads a line, a deletion overtakes it, and the node writes the copy and dies. The copy must not stay.
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use trine_actors::Cluster;
 use trine_query::savings::Change;
 use trine_query::scatter::QueryContext;
@@ -30,14 +30,14 @@ pub(crate) async fn play(world: &World, client: &Client) -> Option<()> {
     holds.hold(WRITTEN);
     world.tell(&format!("{tenant}: node-{} keeps the trace {number}, and its write is delayed", writer + 1));
     client.model.borrow_mut().allow((Place::Kept(Signal::Logs), number));
-    // The first try may meet an election. The loop ends with its node.
+    // A leader on another node refuses the delayed write, and the next try leaves the line out. The loop ends with its node.
     let copy = move |node: Cluster| async move {
         loop {
             let ctx = QueryContext { tenant: tenant.into(), ..query_context(4 * DELAY) };
             let logs = [ALL_LINES.to_owned()];
             let outcome = node.keep_trace(&ctx, trace_id(number).to_be_bytes(), &logs).await;
             println!("the copy has ended before its writer's death, retrying: {outcome:?}");
-            tokio::time::sleep(DELAY).await;
+            sleep(Duration::from_secs(1)).await;
         }
     };
     world.stage.node(writer).unwrap().spawn(copy);
