@@ -215,7 +215,7 @@ groups:
           summary: "The last backup has failed, and none has succeeded for 15 minutes since."
 
       - alert: TrineBackupLate
-        expr: time() - max by (job) (trine_backup_success_time_seconds) > 2 * max by (job) (trine_backup_interval_seconds > 0)
+        expr: time() - max by (job) (trine_backup_success_time_seconds) > 2 * max by (job) (trine_backup_interval_seconds > 0) or time() - max by (job) (trine_backup_tier_success_time_seconds) > 2 * max by (job) (trine_backup_tier_interval_seconds > 0)
         for: 1h
         labels:
           severity: critical
