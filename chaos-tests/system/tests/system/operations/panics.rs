@@ -92,6 +92,7 @@ async fn a_rule_that_panics_fails_alone_and_is_removed_on_a_node_without_rules()
     .await;
     assert!(is_stored(http, "not dropped").await);
     trine(&cluster, "status", 0, &["runs no rules"]).await;
+    trine(&cluster, "rules list", 0, &["--no-rules"]).await;
     trine(&cluster, "rules get", 0, &["panic_in_rule"]).await;
     assert_eq!(http.json("/api/v1/rules", &[]).await["data"]["groups"], json!([]));
     for line in
