@@ -393,6 +393,10 @@ impl Ruler {
             Ok(()) | Err(RegisterError::Level) => {}
             Err(error) => warn!(group = key.name, %error, "the state of a deleted group stays"),
         }
+        // The markers come two intervals later, and would bring the labels of a deleted tenant to the next one.
+        if self.context.meta().tenant_deletions.refuses_writes(&key.tenant) {
+            return;
+        }
         let ended_ms = self.clock().now_ms();
         let _promise = self.unstored.promise(ended_ms);
         let now_ms = ended_ms + 2 * interval_ms as i64;
