@@ -50,5 +50,4 @@ pub use point::RestoreWish;
 pub(crate) use point::{CheckedPoint, Point};
 pub(crate) use tail::{Tail, TailSplit};
 pub use verified::BackupHealth;
-pub(crate) use verified::Verified;
 pub(crate) use verify::{Meter, Verification};

@@ -13,6 +13,7 @@ use trine_store::model::Signal;
 use trine_store::shard::{ArchivedLog, BlockEntry, LogPosition, Manifest};
 
 use super::catalogue::LogFile;
+use super::verified::Verified;
 use super::*;
 use crate::host::level::Level;
 use crate::meta::{Export, encode_export};
