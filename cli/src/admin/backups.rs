@@ -236,9 +236,14 @@ fn deletions(deletions: &[AdminLaterDeletion]) -> String {
             [id.as_str(), &time(*time_ms), action, signal, tenant, query].map(printable).to_vec()
         },
     ));
+    let of_traces = if deletions.iter().any(|deletion| deletion.signal == "traces" && !deletion.cancelled) {
+        "\nA deletion of traces covers only the ids that it has found. If traces had expired by then, send it again."
+    } else {
+        ""
+    };
     format!(
         "The directory knows these deletions after the restored time, or open at that time. {OTHERS}\n\n{}\n\
-         To get the data of a deletion back, restore into an empty cluster with `--skip-deletion ID`.",
+         To get the data of a deletion back, restore into an empty cluster with `--skip-deletion ID`.{of_traces}",
         listed(&rows)
     )
 }
