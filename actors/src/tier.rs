@@ -31,7 +31,7 @@ use crate::backup_jobs::{admit, blocking, claim_tier};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
-use crate::jobs::{InRestore, JobSpec, Jobs, Owner};
+use crate::jobs::{Failure, InRestore, Job, JobSpec, Jobs, Owner};
 use crate::meta::{Command, TierChange};
 use crate::shard::{ShardHandle, directory};
 
@@ -47,8 +47,7 @@ const DISK: JobSpec =
 pub(crate) fn start(jobs: &Jobs, keeper: &Arc<Keeper>) {
     sweeper::start(jobs, keeper);
     upload::start(jobs, keeper);
-    let keeper = keeper.clone();
-    jobs.supervise(DISK, move || keeper.clone().run());
+    jobs.supervise_with(DISK, keeper.clone(), Keeper::run);
 }
 
 /// The service that keeps this node's blocks in their places.
@@ -81,25 +80,30 @@ impl Keeper {
     }
 
     /// Enables a configured tier, and then looks after this node's disk and cache.
-    async fn run(self: Arc<Self>) {
+    async fn run(self: Arc<Self>, job: Job) {
         self.tidy_cache(false).await;
         let Some(mut metadata) = self.context.meta.get().map(|meta| meta.state.clone()) else { return };
+        let mut backoff = job.backoff("");
         while self.context.config.enables_tier && self.context.meta().tier == Default::default() {
-            tokio::time::sleep(self.try_to_enable().await).await;
+            let tried = self.try_to_enable().await;
+            let pause = tried.as_ref().map_or(RETRY, |pause| *pause);
+            backoff.note(tried.map(drop));
+            tokio::time::sleep(pause).await;
         }
+        backoff.succeed();
         self.lock().outage = None;
         // A cluster without a tier has no timer for it.
         if metadata.wait_for(|meta| meta.tier != Default::default()).await.is_ok() {
-            tokio::join!(self.keep_evicting(), self.keep_reading());
+            tokio::join!(self.keep_evicting(), self.keep_reading(&job));
         }
     }
 
     /// Returns the pause until the next try.
-    async fn try_to_enable(&self) -> Duration {
+    async fn try_to_enable(&self) -> Result<Duration, Failure> {
         let context = &self.context;
         let leads = context.meta.get().is_some_and(|meta| meta.group.leads());
         if !leads || context.meta().level < Level::THIRD || context.ready().is_err() {
-            return TICK;
+            return Ok(TICK);
         }
         let enable = async {
             let folder = claim_tier(context).await?;
@@ -110,15 +114,14 @@ impl Keeper {
         };
         let Err(error) = enable.await else {
             info!("enabled the tier");
-            return Duration::ZERO;
+            return Ok(Duration::ZERO);
         };
-        warn!(%error, "the tier is not enabled, retrying");
         self.lock().outage = Some((Instant::now(), error.to_string()));
-        RETRY
+        Err(Failure::new(format!("the tier is not enabled: {error}")).lasting())
     }
 
     /// Ends the outages that queries have met, and keeps the cache within the disk.
-    async fn keep_reading(&self) {
+    async fn keep_reading(&self, job: &Job) {
         loop {
             tokio::time::sleep(OUTAGE_PAUSE).await;
             let is_pressed = self.context.disk.is_full() || self.lock().is_disk_short;
@@ -131,6 +134,7 @@ impl Keeper {
                     info!(folder, "queries read the bucket again");
                 }
             }
+            job.succeed();
         }
     }
 
