@@ -14,6 +14,7 @@ pub struct AdminBackups {
     pub schedule: Option<AdminBackupSchedule>,
     /// Schedule of the tier's folder, unless `schedule` shows it. Null without one.
     #[serde(default)]
+    #[schema(required)]
     pub tier_schedule: Option<AdminBackupSchedule>,
     /// Backups, oldest first.
     pub backups: Vec<AdminBackup>,
