@@ -15,9 +15,10 @@ use trine_store::rows::{self, RowsView};
 use crate::context::NodeContext;
 use crate::deletion::{has_bug, lease};
 use crate::error::chain;
+use crate::host::level::Level;
 use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, MetaState};
 
-/// No write begins so shortly before the end of a cancel window.
+/// Below level 4, no write begins so shortly before the end of a cancel window.
 const MARGIN_MS: u64 = 10_000;
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Time for which a writer tries to repeat a removal. It copies nothing meanwhile, which bounds the number of repeats.
@@ -45,8 +46,10 @@ enum Phase {
     Final,
 }
 
-fn phase(request: &LineDelete, now_ms: u64) -> Phase {
+fn phase(request: &LineDelete, level: Level, now_ms: u64) -> Phase {
     match request.state {
+        // A cancellation may commit after the window, or come in a restored cluster. Leases cover these copies.
+        LineDeleteState::Hidden if level >= Level::FOURTH => Phase::Cancellable,
         LineDeleteState::Hidden if now_ms.saturating_add(MARGIN_MS) < request.due_ms => Phase::Cancellable,
         LineDeleteState::Cancelled => Phase::Cancellable,
         LineDeleteState::Hidden if now_ms <= request.due_ms => Phase::Changing,
@@ -58,6 +61,7 @@ fn phase(request: &LineDelete, now_ms: u64) -> Phase {
 /// The requests of a tenant before a read, as sorted ids.
 pub(crate) struct CopyGuard {
     tenant: String,
+    level: Level,
     cancellable: Vec<u64>,
     obeyed: Vec<u64>,
 }
@@ -72,11 +76,11 @@ impl CopyGuard {
         let [cancellable, obeyed] = [Phase::Cancellable, Phase::Final].map(|wanted| {
             let own = meta.line_deletes.requests().iter().filter(|request| request.tenant == tenant);
             let mut ids: Vec<u64> =
-                own.filter(|request| phase(request, now_ms) == wanted).map(|request| request.id).collect();
+                own.filter(|request| phase(request, meta.level, now_ms) == wanted).map(|request| request.id).collect();
             ids.sort_unstable();
             ids
         });
-        Self { tenant: tenant.to_owned(), cancellable, obeyed }
+        Self { tenant: tenant.to_owned(), level: meta.level, cancellable, obeyed }
     }
 
     /// The requests whose hidden data the read must include.
@@ -86,7 +90,7 @@ impl CopyGuard {
 
     fn is_overtaken_by(&self, request: &LineDelete, now_ms: u64) -> bool {
         request.tenant == self.tenant
-            && match phase(request, now_ms) {
+            && match phase(request, self.level, now_ms) {
                 Phase::Cancellable => self.cancellable.binary_search(&request.id).is_err(),
                 Phase::Changing => true,
                 Phase::Final => self.obeyed.binary_search(&request.id).is_err(),
@@ -118,7 +122,7 @@ impl CopyGuard {
     /// The requests that must be repeated.
     fn repeats(&self, meta: &MetaState, now_ms: u64) -> Vec<LineDelete> {
         let new = meta.line_deletes.requests().iter().filter(|request| self.is_overtaken_by(request, now_ms));
-        new.filter(|request| phase(request, now_ms) == Phase::Final).cloned().collect()
+        new.filter(|request| phase(request, self.level, now_ms) == Phase::Final).cloned().collect()
     }
 }
 
@@ -224,6 +228,14 @@ mod tests {
         };
         assert!(!submit_while_listed(0, || Arc::new(meta(&[Processed])), submit).await);
         assert_eq!(tries, REPEAT_PATIENCE.as_secs() / RETRY_PAUSE.as_secs());
+    }
+
+    #[test]
+    fn with_leases_an_overdue_request_counts_as_cancellable_until_its_removal() {
+        let hidden = MetaState { level: Level::FOURTH, ..meta(&[Hidden]) };
+        let guard = CopyGuard::at(&hidden, "t", DUE_MS + 1);
+        assert_eq!(guard.cancellable(), [0]);
+        assert_eq!([hidden, meta(&[Processed])].map(|later| guard.repeats(&later, DUE_MS + 1).len()), [0, 1]);
     }
 
     #[test]
