@@ -29,11 +29,11 @@ pub struct NewDeletion {
     pub expired: bool,
 }
 
-/// The part of a request that names its lines or traces, without the time range.
+/// The part of a request that names its lines or traces. A query has a range in Unix ns.
 #[derive(Clone, Copy)]
 pub enum Selection<'a> {
-    LogQl(&'a str),
-    TraceQl(&'a str),
+    LogQl(&'a str, (i64, i64)),
+    TraceQl(&'a str, (i64, i64)),
     TraceIds(&'a BTreeSet<[u8; 16]>),
 }
 

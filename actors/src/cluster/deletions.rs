@@ -16,6 +16,10 @@ use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, 
 
 /// Spans that come during the cancel window may start so much before or after the known ones.
 const MARGIN_NS: i64 = 3600 * 1_000_000_000;
+/// The ranges of a deletion and of its repeat may differ by so much, because two clocks take part.
+const SLACK_NS: i64 = 5 * 1_000_000_000;
+/// The range of a request for traces also covers their spans outside of the query's range.
+const TRACE_SLACK_NS: i64 = MARGIN_NS + 60 * 1_000_000_000;
 
 /// Traces to delete, as lookups have found them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,10 +47,25 @@ fn salted_hash(id: u64, query: &str) -> String {
     blake3::hash(format!("{id:016x}{query}").as_bytes()).to_string()
 }
 
-fn has_selection(request: &LineDelete, selection: Selection<'_>) -> bool {
+/// Whether a range is no narrower than that of a request. A narrower one corrects that request, which is then cancelled.
+fn repeats_range(request: &LineDelete, (start_ns, end_ns): (i64, i64), slack_ns: i64, now_ms: u64) -> bool {
+    // A start from `--since` has moved on by the request's age.
+    let age_ns = now_ms.saturating_sub(request.made_ms).cast_signed().saturating_mul(1_000_000);
+    start_ns <= request.start_ns.saturating_add(slack_ns).saturating_add(age_ns)
+        && end_ns >= request.end_ns.saturating_sub(slack_ns)
+}
+
+fn has_selection(request: &LineDelete, selection: Selection<'_>, now_ms: u64) -> bool {
     match (selection, request.traces()) {
-        (Selection::LogQl(query), None) => request.query == query,
-        (Selection::TraceQl(query), Some(traces)) => traces.query_hash == Some(salted_hash(request.id, query)),
+        (Selection::LogQl(query, range_ns), None) => {
+            request.query == query && repeats_range(request, range_ns, SLACK_NS, now_ms)
+        }
+        // A full request may be a part, which the next part must pass over.
+        (Selection::TraceQl(query, range_ns), Some(traces)) => {
+            traces.query_hash == Some(salted_hash(request.id, query))
+                && (traces.ids.len() == DeleteTraces::IDS_MAX
+                    || repeats_range(request, range_ns, TRACE_SLACK_NS, now_ms))
+        }
         // A request lacks the ids that it has not found.
         (Selection::TraceIds(ids), Some(traces)) => {
             traces.query_hash.is_none() && !traces.ids.is_empty() && traces.ids.is_subset(ids)
@@ -150,7 +169,9 @@ impl Cluster {
     /// The ids of a tenant's requests with this selection, but for cancelled ones.
     pub fn same_requests(&self, tenant: &str, selection: Selection<'_>) -> Vec<u64> {
         let (mut requests, _) = self.delete_requests(tenant);
-        requests.retain(|request| request.state != LineDeleteState::Cancelled && has_selection(request, selection));
+        let now_ms = self.context.clocks.trusted_ms();
+        requests
+            .retain(|request| request.state != LineDeleteState::Cancelled && has_selection(request, selection, now_ms));
         requests.iter().map(|request| request.id).collect()
     }
 

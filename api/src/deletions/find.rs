@@ -152,7 +152,7 @@ async fn lines(call: &Call, [own, kept]: Both<'_>, new: &NewDeletion) -> Result<
     let count =
         format!("sum(count_over_time({log} | drop __error__, __error_details__ [{}ms]))", end_ms - start_ms + 1);
     let count = LogInstant { query: count, time_ns: range_ns.1, limit: 1, direction: Direction::Backward };
-    let obeyed = call.api.deletions().same_requests(&call.tenant, Selection::LogQl(&query));
+    let obeyed = call.api.deletions().same_requests(&call.tenant, Selection::LogQl(&query, range_ns));
     let same_requests = open_among(call, &obeyed);
     let scatter = Reveal { obeyed, expired_spans: false }.scatter(call.scatter());
     let (lines, kept_copies) = (sum(&scatter, own, &count).await?, sum(&scatter, kept, &count).await?);
@@ -177,7 +177,7 @@ async fn traces_by_query(call: &Call, both: Both<'_>, new: &NewDeletion) -> Resu
         refuse_filters(query, "a deletion")?;
     }
     // This also lets each part pass over the parts before it. Their hashes are those of the untrimmed query.
-    let selection = Selection::TraceQl(new.query.as_deref().unwrap_or_default());
+    let selection = Selection::TraceQl(new.query.as_deref().unwrap_or_default(), range_ns);
     let obeyed = call.api.deletions().same_requests(&call.tenant, selection);
     let same_requests = open_among(call, &obeyed);
     let scatter = Reveal { obeyed, expired_spans: new.expired }.scatter(call.scatter());

@@ -312,6 +312,20 @@ async fn a_repeated_deletion_matches_nothing_and_names_its_request() {
 }
 
 #[tokio::test]
+async fn the_same_query_with_a_narrower_range_holds_by_itself() {
+    let cluster = ready(Cluster::one(&[]).await).await;
+    push_spans(&cluster.http, "default", 1).await;
+    push(&cluster, "first").await;
+    for what in ["traces {}", "logs {app=~`a.+`}"] {
+        let wide = document(&cluster, &format!("delete {what}")).await;
+        let narrow = document(&cluster, &format!("delete {what} --since 3d")).await;
+        assert_eq!(narrow["amount"], wide["amount"], "{what}");
+        cancel(&cluster, &wide).await;
+        trine(&cluster, &format!("delete {what} --since 3d"), 1, &["nothing matches", text(&narrow["id"])]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_deletion_holds_after_the_end_of_a_rule_that_hid_its_lines() {
     let cluster = ready(Cluster::one(&[]).await).await;
     let time = (now_ns() - 1_200_000_000_000).to_string();
