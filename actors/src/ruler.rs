@@ -379,7 +379,7 @@ impl Ruler {
         let drive = Drive::new(self.clone(), key.clone(), group.clone(), around.clone(), shown.clone());
         let task = tokio::spawn(async move {
             // The next look starts the group again if this node still owns it.
-            if !PANICS.contain(drive.run(state)).await {
+            if !PANICS.contain(futures::FutureExt::map(drive.run(state), drop)).await {
                 tokio::time::sleep(RESTART_PAUSE).await;
             }
         });
