@@ -86,7 +86,7 @@ pub(super) fn play(plan: Plan) -> Record {
 }
 
 fn play_in_thread(plan: Plan, log: File) -> Record {
-    let tick = Duration::from_millis(number("TRINE_WORKLOAD_TICK_MS", 5));
+    let tick = Duration::from_millis(number("TRINE_WORKLOAD_TICK_MS", 10));
     let journal = Journal::default();
     let shared = journal.clone();
     let (beat, beats) = mpsc::channel::<()>();
