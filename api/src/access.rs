@@ -31,7 +31,8 @@ use rules::is_change;
 pub use rules::{RULES, Rule, rule_of};
 
 /// Paths below which changes are recorded in every mode, as are all that need the scope for deletions.
-const ALWAYS_RECORDED: [&str; 3] = ["/admin/v1/tokens", "/admin/v1/settings", "/trine/v1/keep"];
+const ALWAYS_RECORDED: [&str; 4] =
+    ["/admin/v1/tokens", "/admin/v1/settings", "/admin/v1/tenant-deletions", "/trine/v1/keep"];
 
 /// Status in the record of a request that ended without an answer, as in the logs of nginx.
 const NO_ANSWER: u16 = 499;
