@@ -28,7 +28,13 @@ fn many_seeds() {
 
 /// Tests of the workload itself: it must show the violation that a known bug causes.
 mod bugs {
+    use trine_actors::Cluster;
+
+    use super::journal::Journal;
+    use super::world::World;
     use super::*;
+    use crate::virtual_faults::stage::Stage;
+    use crate::virtual_time;
 
     /// A race misses its bug if the split gives the new shard none of the data.
     const SEEDS_MAX: u64 = 4;
@@ -46,6 +52,22 @@ mod bugs {
             missed += &record.to_string();
         }
         panic!("{bug} causes no violation of the kind {own:?}:\n{missed}");
+    }
+
+    #[test]
+    fn a_wait_does_not_judge_the_empty_metadata_of_restarted_nodes() {
+        virtual_time::run(async {
+            let world = World::new(Stage::new(0, None), 0, Features::draw(0), Journal::default());
+            world.start().await.unwrap();
+            world.kill_all();
+            world.stage.heal().await;
+            let knows_shards = |node: &Cluster| -> Result<(), String> {
+                assert!(!node.meta().shards.is_empty(), "the wait looks at a node without metadata");
+                Ok(())
+            };
+            world.on_all("the nodes are back", knows_shards).await.unwrap();
+            world.end();
+        });
     }
 
     #[test]

@@ -153,8 +153,10 @@ impl World {
         Box::pin(self.stage.until(what, try_once)).await
     }
 
-    /// Waits until all nodes run and pass a test. The test runs outside the nodes, so it must not read their clocks.
+    /// Waits until all nodes serve and pass a test. The test runs outside the nodes, so it must not read their clocks.
     pub(super) async fn on_all(&self, what: &str, test: impl Fn(&Cluster) -> Result<(), String>) -> Option<()> {
+        // A node that has just started has empty metadata, which passes each test of all shards or all requests.
+        let test = |node: &Cluster| node.serving().map_err(text).and_then(|()| test(node));
         let passes = |node: usize| {
             let result = self.stage.node(node).map_or_else(|| Err("down".to_owned()), |process| test(&process));
             result.map_err(|reason| format!("node-{}: {reason}", node + 1))
