@@ -71,6 +71,8 @@ async fn both_releases_back_up_delete_forward_and_keep_under_either_leader() {
         until_forwarded(&receiver, tenant).await;
     }
 
+    // The archive would have the cut-offs below, and a restore would repeat them.
+    nodes.run("backup stop").unwrap();
     // Queries read the kept copies only once the originals have expired.
     nodes.run("admin settings set retention.traces=2h retention.logs=2h").unwrap();
     until_shown(&nodes, &["kept"]).await;
