@@ -99,6 +99,19 @@ impl Worker for Task {
 /// Has all shards hide the data of a new request, or show that of a cancelled one. Does nothing in other states.
 pub(crate) async fn advance(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
     let meta = context.meta();
+    if let Some(cancelled) = meta.line_deletes.get(id).filter(|request| request.state == LineDeleteState::Cancelled) {
+        // Another request may cover the same data, and its node may have died before it told the shards.
+        for other in meta.line_deletes.requests() {
+            if other.state == LineDeleteState::Hiding && other.tenant == cancelled.tenant {
+                announce(context, other.id).await?;
+            }
+        }
+    }
+    announce(context, id).await
+}
+
+async fn announce(context: &Arc<NodeContext>, id: u64) -> Result<(), NotApplied> {
+    let meta = context.meta();
     let Some(request) = meta.line_deletes.get(id) else { return Ok(()) };
     let (step, change) = match request.state {
         LineDeleteState::Hiding => (DeleteStep::Hide, LineDeleteChange::Advance { id, to: LineDeleteState::Hidden }),
