@@ -30,6 +30,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use futures::FutureExt;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
@@ -379,7 +380,7 @@ impl Ruler {
         let drive = Drive::new(self.clone(), key.clone(), group.clone(), around.clone(), shown.clone());
         let task = tokio::spawn(async move {
             // The next look starts the group again if this node still owns it.
-            if !PANICS.contain(futures::FutureExt::map(drive.run(state), drop)).await {
+            if !PANICS.contain(drive.run(state).map(drop)).await {
                 tokio::time::sleep(RESTART_PAUSE).await;
             }
         });

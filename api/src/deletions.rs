@@ -133,7 +133,8 @@ async fn list(call: Call) -> Outcome {
 async fn cancel(call: Call) -> Outcome {
     let unknown = || {
         ApiError::NotFound(format!(
-            "the tenant {} has no such deletion, or it is already cancelled; check --tenant and `trine delete list`",
+            "the tenant {} has no such deletion, or it is already cancelled; check --tenant and `trine delete list`. \
+             A deleted tenant needs `trine delete tenant NAME --cancel`",
             call.tenant
         ))
     };

@@ -301,7 +301,7 @@ impl Api {
     pub(crate) fn check_not_deleted(&self, tenants: &str) -> Result<(), ApiError> {
         let Some(tenant) = tenants.split('|').find(|tenant| self.health().is_deleted(tenant)) else { return Ok(()) };
         Err(ApiError::Forbidden(format!(
-            "the tenant {tenant:?} is deleted, and its name is locked; see `trine delete tenants`"
+            "the tenant {tenant:?} is deleted, and its name is locked; `trine delete tenants` shows whether you can still cancel"
         )))
     }
 

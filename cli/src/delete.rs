@@ -164,10 +164,12 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
         }
     }
     if !has_deleted && !new.dry_run {
-        let advice =
-            "check the query, the times and --tenant, or see `trine delete list`; expired data needs --expired";
-        let same = text::same_requests(&same).map(|sentence| format!(". {sentence}")).unwrap_or_default();
-        return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}{same}")));
+        let advice = match text::same_requests(&same) {
+            Some(sentence) => format!("see `trine delete list`. {sentence}"),
+            None => "check the query, the times and --tenant, or see `trine delete list`; expired data needs --expired"
+                .to_owned(),
+        };
+        return Err(Error::Query(format!("nothing matches, so nothing was deleted; {advice}")));
     }
     Ok(())
 }

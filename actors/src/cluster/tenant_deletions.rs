@@ -12,9 +12,13 @@ use crate::meta::{self, Command, MetaState, Setting, TenantChange, TenantDeletio
 pub enum TenantError {
     #[error("the tenant {0} has the audit trail and the nodes' telemetry, so it stays; shorten its retention instead")]
     Own(String),
-    #[error("the cluster finds nothing of the tenant {0}; check the name with `trine admin tenants`, or add --force")]
+    #[error(
+        "the cluster finds nothing of the tenant {0}, and takes no patterns here; check the name with `trine admin tenants`, or add --force"
+    )]
     Empty(String),
-    #[error("the deletion could not be cancelled, because logs.delete_request_cancel_period is 0s; add --force")]
+    #[error(
+        "nothing was deleted: you would have no time to cancel, because logs.delete_request_cancel_period is 0s; add --force"
+    )]
     NoWindow,
     #[error("the tenant {0} is not locked by a deletion; `trine delete tenants` lists those that are")]
     NotLocked(String),

@@ -265,14 +265,14 @@ async fn stop(client: &Client, path: &str, json: bool) -> Result<(), Error> {
         Some(schedule) => {
             format!("ended the schedule and the archive of raft logs; the backups stay in {}", schedule.to)
         }
-        None if remaining.is_some() || path.ends_with("/tier") => "the cluster had no schedule to end".to_owned(),
+        None if remaining.is_some() || path.ends_with("/tier") => "the cluster had no such schedule to end".to_owned(),
         None => "the cluster had no schedule; it archives no raft logs now".to_owned(),
     };
     if remaining.is_some() && remaining == folder {
         out::note("The tier's schedule goes on. `trine backup stop --tier` ends it.")?;
     } else if let Some(schedule) = ended.as_ref().filter(|schedule| folder.as_ref() == Some(&schedule.to)) {
         super::settings::warn(&[format!(
-            "This was the tier's schedule, so a rebuild will lack new data. From feature level 4 on, its backups still \
+            "This was the tier's schedule, so a rebuild will lack new data. Its backups may still \
              expire, except for the newest one. To keep them, run `trine backup create --to {} --keep forever`.",
             schedule.to
         )])?;

@@ -32,7 +32,13 @@ pub(crate) fn segment(name: &str) -> Result<String, Error> {
     if matches!(name, "" | "." | "..") {
         return Err(Error::Usage(format!("{name:?} is not a valid name")));
     }
-    let encode = |byte: u8| if byte.is_ascii_alphanumeric() { char::from(byte).into() } else { format!("%{byte:02X}") };
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
+            char::from(byte).into()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
     Ok(format!("/{}", name.bytes().map(encode).collect::<String>()))
 }
 

@@ -91,7 +91,11 @@ fn receipt_text(receipt: &AdminTenantReceipt) -> String {
         lines.push("The lock also refuses all requests that name no tenant.".to_owned());
     }
     if receipt.dry_run && receipt.needs_force {
-        lines.push("This needs --force, because the tenant is empty or has no cancel window.".to_owned());
+        let reason = match receipt.cancel_until_ms {
+            Some(_) => "the cluster finds nothing of this tenant. Check its name",
+            None => "the tenant has no cancel window",
+        };
+        lines.push(format!("This needs --force, because {reason}."));
     }
     lines.push(match receipt.cancel_until_ms.map(time) {
         Some(end) if receipt.dry_run => format!("You could cancel until {end}."),
