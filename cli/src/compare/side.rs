@@ -98,7 +98,7 @@ impl Side {
     ) -> Result<Vec<String>, Failure> {
         let Ok(label) = label.map(segment).transpose() else { return Ok(Vec::new()) };
         // Loki matches its routes before it decodes the path.
-        let label = label.map(|label| label.replace("%5F", "_").replace("%2E", "."));
+        let label = label.map(|label| label.replace("%2E", "."));
         let noun = if language == Language::Traces { "search/tag" } else { "label" };
         let path = label.map_or_else(|| format!("{noun}s"), |label| format!("{noun}{label}/values"));
         let mut parameters = vec![("start", language.time(range.start_ms)), ("end", language.time(range.end_ms))];
