@@ -2057,32 +2057,32 @@ export interface components {
         Links: {
             /**
              * @default {
+             *       "span_attribute": null,
              *       "logs": [],
-             *       "metrics": [],
-             *       "span_attribute": null
+             *       "metrics": []
              *     }
              */
             namespace: components["schemas"]["Match"];
             /**
              * @default {
+             *       "span_attribute": null,
              *       "logs": [],
-             *       "metrics": [],
-             *       "span_attribute": null
+             *       "metrics": []
              *     }
              */
             pod: components["schemas"]["Match"];
             /**
              * @default {
+             *       "span_attribute": null,
              *       "logs": [],
-             *       "metrics": [],
-             *       "span_attribute": null
+             *       "metrics": []
              *     }
              */
             service: components["schemas"]["Match"];
             /**
              * @default {
-             *       "exemplar_label": null,
-             *       "log_field": null
+             *       "log_field": null,
+             *       "exemplar_label": null
              *     }
              */
             trace_id: components["schemas"]["TraceId"];
@@ -2409,12 +2409,12 @@ export interface components {
         Overview: {
             /**
              * @default {
+             *       "required": false,
+             *       "token": null,
              *       "admin": false,
              *       "all_tenants": false,
              *       "read": false,
-             *       "required": false,
-             *       "rules": false,
-             *       "token": null
+             *       "rules": false
              *     }
              */
             access: components["schemas"]["Access"];
