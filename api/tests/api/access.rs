@@ -26,7 +26,7 @@ pub(crate) fn paths() -> BTreeSet<String> {
     let declared = Regex::new(r#"(?:\.route\(|ruler::routes\(|utoipa::path\(\s*\w+,\s*path =)\s*"(/[^"]*)""#).unwrap();
     let parameter = Regex::new(PARAMETER).unwrap();
     let of = |text: &str| -> Vec<String> {
-        let text = text.split("#[cfg(test)]").next().unwrap();
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         declared.captures_iter(text).map(|found| parameter.replace_all(&found[1], "x").into_owned()).collect()
     };
     let mut paths: BTreeSet<String> =
