@@ -146,6 +146,8 @@ async fn reserved_names_are_plain_labels_while_filters_are_off() {
         std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("record", "alert")).unwrap();
         run(&["rules", "backtest", file.to_str().unwrap(), "--start=-5m"]);
         let retention = format!("logs.retention_stream=[{{selector: '{{{name}=`x`}}', period: forever}}]");
+        // Replacing the last rule shortens a retention, so it would wait and hold up the next change.
+        run(&["admin", "settings", "set", "retention.delay=0s"]);
         run(&["admin", "settings", "set", &retention]);
         run(&["delete", "logs", &format!("{{{name}=`x`}}"), "--dry-run"]);
     }
