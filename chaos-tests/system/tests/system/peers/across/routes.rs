@@ -145,10 +145,9 @@ async fn reserved_names_are_plain_labels_while_filters_are_off() {
         run(&["rules", "backfill", file.to_str().unwrap(), "--start=-5m", "--dry-run"]);
         std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("record", "alert")).unwrap();
         run(&["rules", "backtest", file.to_str().unwrap(), "--start=-5m"]);
-        let retention = format!("logs.retention_stream=[{{selector: '{{{name}=`x`}}', period: forever}}]");
-        // Replacing the last rule shortens a retention, so it would wait and hold up the next change.
-        run(&["admin", "settings", "set", "retention.delay=0s"]);
-        run(&["admin", "settings", "set", &retention]);
+        // Each rule has its own tenant. Replacing one shortens a retention, which waits and holds up the next change.
+        let retention = format!("[{{selector: '{{{name}=`x`}}', period: forever}}]");
+        set(&cluster, name.trim_matches('_'), json!({"logs.retention_stream": retention})).await;
         run(&["delete", "logs", &format!("{{{name}=`x`}}"), "--dry-run"]);
     }
 }
