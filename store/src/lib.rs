@@ -20,6 +20,7 @@ pub mod cold;
 pub mod entry;
 mod error_chain;
 mod facts;
+pub mod fair;
 pub(crate) mod faults;
 #[doc(hidden)]
 pub mod fuzz;
