@@ -467,6 +467,11 @@ impl Cluster {
         manifests.values().map(|h| h.observed().manifest.load().ledger.imbalances().len()).sum()
     }
 
+    /// The slots of the queries on this node.
+    pub fn query_slots(&self) -> &trine_query::slots::Slots {
+        &self.context.slots
+    }
+
     /// The account of the queries on this node.
     pub fn query_memory(&self) -> &QueryMemory {
         &self.context.budget.queries

@@ -19,6 +19,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 use trine_query::drop_rules::{CompiledDrops, TenantDrops};
 use trine_query::rules::group::{Language, Rule};
+use trine_query::slots::Slots;
 use trine_raft::{Address, Credentials, CredentialsError, Group, GroupId, Multi, NodeId, OwnCertificate, PeerBook};
 use trine_store::model::{Demotions, SLOTS, Slot, Spreads};
 use trine_store::shard::ShardView;
@@ -119,6 +120,7 @@ pub(crate) struct NodeContext {
     pub(crate) declared: ArcSwapOption<FileSettings>,
     /// Pool of the shards: encoding and sealing. Queries have another one, so that neither starves the other.
     pub(crate) pool: Pool,
+    pub(crate) slots: Slots,
     pub(crate) seals: Arc<SealCounts>,
     pub(crate) watchdog: Arc<Watchdog>,
     /// Bounds what new replicas fetch.
@@ -183,6 +185,7 @@ impl NodeContext {
             presence: Presence::default(),
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),
+            slots: Slots::new(config.pool_threads),
             seals: Arc::default(),
             watchdog: Arc::default(),
             fetches: Arc::new(Fetches::new(config.fetches_max, config.fetch_bytes_per_second)),

@@ -427,6 +427,7 @@ impl Ruler {
             strict: true,
             no_cache: false,
             count_steps: false,
+            slots: self.context.slots.clone(),
             memory: self.context.budget.queries.account(),
         };
         Surroundings {

@@ -140,8 +140,15 @@ impl ScrapeEnv for ClusterEnv {
 impl ClusterEnv {
     async fn query(&self, tenant: &Arc<str>, query: &InstantQuery, patience: Duration) -> Option<Vec<VectorSample>> {
         let (deadline, memory) = (Instant::now().into_std() + patience, self.context.budget.queries.account());
-        let ctx =
-            QueryContext { tenant: tenant.clone(), deadline, strict: true, no_cache: true, count_steps: false, memory };
+        let ctx = QueryContext {
+            tenant: tenant.clone(),
+            deadline,
+            strict: true,
+            no_cache: true,
+            count_steps: false,
+            slots: self.context.slots.clone(),
+            memory,
+        };
         let answer = promql::instant(&self.scatter, &ctx, query).await;
         let answer = answer.inspect_err(|error| debug!(%error, "the past of a target is unknown")).ok()?;
         if let Value::Vector(samples) = answer.value { Some(samples) } else { None }

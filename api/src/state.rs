@@ -345,7 +345,15 @@ impl Api {
             0 => self.read().query_memory().account(),
             bytes_max => self.read().query_memory().account_within(bytes_max),
         };
-        QueryContext { tenant: Arc::clone(tenant), deadline, strict, no_cache: false, count_steps: false, memory }
+        QueryContext {
+            tenant: Arc::clone(tenant),
+            deadline,
+            strict,
+            no_cache: false,
+            count_steps: false,
+            slots: self.read().query_slots(),
+            memory,
+        }
     }
 }
 

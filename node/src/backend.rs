@@ -170,6 +170,10 @@ impl Read for ClusterBackend {
         self.scatter.clone()
     }
 
+    fn query_slots(&self) -> trine_query::slots::Slots {
+        self.cluster.query_slots().clone()
+    }
+
     fn query_memory(&self) -> &QueryMemory {
         self.cluster.query_memory()
     }

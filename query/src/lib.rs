@@ -15,6 +15,7 @@
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
+//! slots                            turns of tenants and rules on the cores
 //! panics                           keeps a panic within its query, rule or shard
 //! drop_rules                       rules that drop incoming series and lines
 //! depth                            stacks of threads; chains that are too long for earlier releases
@@ -45,6 +46,7 @@ mod run;
 pub mod savings;
 pub mod scatter;
 mod segments;
+pub mod slots;
 pub mod stop;
 pub mod targets;
 pub mod tenants;

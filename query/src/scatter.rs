@@ -12,6 +12,7 @@ use crate::error::Result;
 use crate::fragment::Fragment;
 use crate::fragment::filter::{Filter, not_allowed};
 use crate::memory::Account;
+use crate::slots::Slots;
 
 /// Who asks, and until when.
 #[derive(Clone, Debug)]
@@ -26,12 +27,14 @@ pub struct QueryContext {
     pub count_steps: bool,
     /// What the query holds on this node: frames on their way, what the engine makes of them, and fragments that run here.
     pub memory: Account,
+    /// The slots of this node, in which its evaluation takes turns.
+    pub slots: Slots,
 }
 
 impl QueryContext {
-    /// A query that may get a partial answer, uses caches and counts no steps.
+    /// A query that may get a partial answer, uses caches, counts no steps and takes no turns.
     pub fn new(tenant: Arc<str>, deadline: Instant, memory: Account) -> Self {
-        Self { tenant, deadline, strict: false, no_cache: false, count_steps: false, memory }
+        Self { tenant, deadline, strict: false, no_cache: false, count_steps: false, memory, slots: Slots::default() }
     }
 }
 

@@ -257,7 +257,15 @@ mod tests {
     fn context() -> QueryContext {
         let deadline = std::time::Instant::now() + Duration::from_secs(60);
         let memory = trine_query::memory::Account::unbounded();
-        QueryContext { tenant: "t".into(), deadline, strict: false, no_cache: false, count_steps: false, memory }
+        QueryContext {
+            tenant: "t".into(),
+            deadline,
+            strict: false,
+            no_cache: false,
+            count_steps: false,
+            slots: Default::default(),
+            memory,
+        }
     }
 
     fn stream() -> LogStream {

@@ -31,7 +31,7 @@ pub(super) async fn get(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
             None => ApiError::NotFound("no trace has this id; find one with traceql-search".to_owned()),
         });
     }
-    let summary = off_thread(move || {
+    let summary = off_thread(&ctx, move || {
         let _held = (found.held, ctx.memory.charge((found.spans.len() * NODE_BYTES) as u64)?);
         Ok(summarise(Answer::new(&warnings), &found.spans))
     });

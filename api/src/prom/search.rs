@@ -93,7 +93,7 @@ async fn find(ctx: &QueryContext, names: Metadata<Vec<String>>, request: SearchR
         chosen.has_more |= names.truncated;
         Ok(Found { names, chosen, batch, include_score })
     };
-    Ok(if bytes <= INLINE_BYTES_MAX { job()? } else { off_thread(job).await? })
+    Ok(if bytes <= INLINE_BYTES_MAX { job()? } else { off_thread(ctx, job).await? })
 }
 
 impl Found {

@@ -95,7 +95,7 @@ pub(super) async fn v2(call: Call) -> Outcome {
     let mut reasons = answer.completeness.warnings();
     if let Some(filter) = filter {
         let spans = std::mem::take(&mut answer.spans);
-        let filtered = off_thread(move || filter.apply(spans)).await?;
+        let filtered = off_thread(&ctx, move || filter.apply(spans)).await?;
         answer.spans = filtered.spans;
         reasons.extend(filtered.is_partial.then(|| FILTERED.to_owned()));
     }

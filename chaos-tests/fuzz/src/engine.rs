@@ -45,6 +45,7 @@ fn context() -> QueryContext {
         strict: true,
         no_cache: false,
         count_steps: false,
+        slots: Default::default(),
         memory,
     }
 }

@@ -84,6 +84,7 @@ async fn test(path: &Path, names: &[Regex], options: ReadOptions) -> Result<Outc
             strict: true,
             no_cache: true,
             count_steps: false,
+            slots: Default::default(),
             memory: Account::unbounded(),
         };
         let found = test.run(&file, &groups, &ctx).await;

@@ -126,7 +126,7 @@ async fn run(
     for info in infos {
         let asking = move || evaluation.ask(&info);
         let asked;
-        (evaluation, asked) = off_thread(asking).await?;
+        (evaluation, asked) = off_thread(ctx, asking).await?;
         let Some(select) = asked else { continue };
         #[expect(clippy::disallowed_methods, reason = "the phases of a query are timed for its statistics")]
         let began = Instant::now();
@@ -135,7 +135,7 @@ async fn run(
         evaluation.take(replies)?;
     }
     let finish = move || evaluation.finish(&text, limit);
-    let mut answer = if is_light { finish()? } else { off_thread(finish).await? };
+    let mut answer = if is_light { finish()? } else { off_thread(ctx, finish).await? };
     answer.stats.phases =
         Phases { plan: planned - started, fetch: fetching, evaluate: planned.elapsed().saturating_sub(fetching) };
     Ok(answer)

@@ -191,6 +191,7 @@ impl RuleEnv for Node {
             strict: self.world().bug != Bug::PartialAnswer,
             no_cache: false,
             count_steps: false,
+            slots: Default::default(),
             memory: Account::unbounded(),
         };
         Surroundings {

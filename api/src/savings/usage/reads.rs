@@ -59,7 +59,7 @@ impl Reads {
         }
         let Loader { table, completeness, held, .. } = loader;
         let (node, tenant) = (api.clone(), ctx.tenant.clone());
-        let table = off_thread(move || Ok(with_new_rules(table, &node, &tenant))).await?;
+        let table = off_thread(ctx, move || Ok(with_new_rules(table, &node, &tenant))).await?;
         if table.overflow_ms > 0 {
             let days = counted((api.now_ms() - table.overflow_ms) / DAY_MS + 1, "day[s]");
             doubts.push(format!(
@@ -124,7 +124,7 @@ pub(crate) async fn readers(
     }
     let (observed_ms, doubts) = (reads.observed_ms, [reads.doubts, reads.completeness.warnings()].concat());
     let (table, stop) = (reads.table, Stop::at(ctx.deadline));
-    let readers = off_thread(move || {
+    let readers = off_thread(&ctx, move || {
         let (members, mut tally) = (stored.as_deref().map(Members::new), Tally::default());
         for (matchers, notes) in by_selector(&table.notes, data.signal, |_| true) {
             stop.check()?;

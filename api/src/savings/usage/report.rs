@@ -91,7 +91,7 @@ async fn make(api: &Api, ctx: &QueryContext, wanted: Wanted) -> Result<(UsageRep
         (Offers::new(api, &ctx.tenant, &reads.table.notes, makers), Stop::at(ctx.deadline), reads.table.notes);
     let _cancel = stop.on_drop();
     let listing = Listing { wanted, offers: offers.clone(), names, all_per_day, stop };
-    (report.rows, report.more_rows) = off_thread(move || listing.list(signals, &notes)).await?;
+    (report.rows, report.more_rows) = off_thread(ctx, move || listing.list(signals, &notes)).await?;
     if let Some(window) = newest {
         offers.add_demotions(asker, window, &mut report.rows).await;
     }

@@ -122,7 +122,7 @@ impl<'a> Loader<'a> {
     pub(super) async fn add(&mut self, sheets: Vec<Vec<u8>>) -> trine_query::Result<()> {
         let (mut table, since_ms) = (std::mem::take(&mut self.table), self.since_ms);
         let (tenant, overflow_ms) = (self.ctx.tenant.clone(), self.api.now_ms());
-        self.table = off_thread(move || {
+        self.table = off_thread(&self.ctx, move || {
             for json in sheets {
                 let sheet = decode(&tenant, &json).unwrap_or(Sheet { overflow_ms, ..Sheet::default() });
                 table.merge(sheet, since_ms, MERGED);

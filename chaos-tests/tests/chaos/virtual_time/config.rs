@@ -71,6 +71,7 @@ pub(crate) fn query_context(timeout: Duration) -> QueryContext {
         strict: false,
         no_cache: false,
         count_steps: false,
+        slots: Default::default(),
         memory: Account::unbounded(),
     }
 }

@@ -76,7 +76,7 @@ pub(super) async fn evaluate(
         let evaluated = evaluate_above(&expr, &mut answers, &mut work)?;
         Ok((evaluated, work.held))
     };
-    let (evaluated, held) = off_thread(above).await?;
+    let (evaluated, held) = off_thread(ctx, above).await?;
     Ok((evaluated, held, account))
 }
 

@@ -217,7 +217,8 @@ impl<'a> Run<'a> {
         let held = self.ctx.memory.charge(bytes)?;
         let expr = Arc::clone(&self.expr);
         let mut series =
-            off_thread(move || evaluate(&expr, grid, &mut namesakes::unite(&expr, partials)?.into_iter())).await?;
+            off_thread(self.ctx, move || evaluate(&expr, grid, &mut namesakes::unite(&expr, partials)?.into_iter()))
+                .await?;
         series.sort_by(combine::by_labels);
         let truncated = self.request.series_max > 0 && series.len() > self.request.series_max;
         if truncated {
