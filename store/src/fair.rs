@@ -10,6 +10,11 @@ mod tests;
 
 pub use pool::{Claim, Full, Pool, Report, Use};
 
+/// The tenant whose share a name uses: the owner of a companion, and the first of a list `a|b`.
+pub fn payer(name: &str) -> &str {
+    crate::model::tenant::owner_of(name.split_once('|').map_or(name, |(first, _)| first))
+}
+
 /// The size of a pool, in its own unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {

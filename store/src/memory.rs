@@ -2,8 +2,17 @@
 //!
 //! Whatever a query or the data makes large is charged before it is made, in batches, and released when its [`Charge`] is
 //! dropped. The numbers are estimates of what the allocator gives out, never less than the payload.
+mod lease;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll};
+
+use self::lease::Lease;
+use crate::fair::{Limit, Pool, Report};
+
+/// Work for no tenant shares a pool under this name, which no tenant can have.
+const BACKGROUND: &str = "<background>";
 
 /// A charge that grows takes this many bytes at a time from the accounts, so that small steps cost no atomics.
 const STEP_BYTES: u64 = 4 << 10;
@@ -18,6 +27,9 @@ struct Node {
     query_bytes_max: u64,
     held: AtomicU64,
     refused: AtomicU64,
+    /// Decides in place of `bytes_max` if tenants share the memory.
+    pool: Option<Pool>,
+    is_for_rules: bool,
 }
 
 /// The account of one query on one node, shared by all its parts there. Cheap to clone.
@@ -31,6 +43,7 @@ struct Query {
     bytes_max: u64,
     /// Whether the bound is that of the query's tenant.
     is_of_tenant: bool,
+    lease: Option<Lease>,
 }
 
 /// An account is full. Nothing was charged.
@@ -48,7 +61,10 @@ pub enum Exceeded {
     )]
     Tenant { bytes_max: u64 },
     /// The queries of this node together hold what they may; the same query may pass later.
-    #[error("running queries hold the {} MiB that this node has for them: try again later", mebibytes(*bytes_max))]
+    #[error(
+        "running queries hold the {} MiB that this node has for them: try again later, or run fewer and smaller queries; the tenant with the most query memory yields first",
+        mebibytes(*bytes_max)
+    )]
     Node { bytes_max: u64 },
 }
 
@@ -60,11 +76,28 @@ fn mebibytes(bytes: u64) -> String {
     }
 }
 
+impl Node {
+    fn new(bytes_max: u64, query_bytes_max: u64) -> Self {
+        let (held, refused) = (AtomicU64::new(0), AtomicU64::new(0));
+        Self { bytes_max, query_bytes_max, held, refused, pool: None, is_for_rules: false }
+    }
+}
+
 impl QueryMemory {
-    /// `bytes_max` for all queries together, `query_bytes_max` for each.
+    /// `bytes_max` for all queries together, `query_bytes_max` for each. It knows no tenants.
     pub fn new(bytes_max: u64, query_bytes_max: u64) -> Self {
-        let node = Node { bytes_max, query_bytes_max, held: AtomicU64::new(0), refused: AtomicU64::new(0) };
-        Self(Arc::new(node))
+        Self(Arc::new(Node::new(bytes_max, query_bytes_max)))
+    }
+
+    /// Memory that tenants share by the rule of [`crate::fair`].
+    pub fn shared(limit: Limit, query_bytes_max: u64) -> Self {
+        Self(Arc::new(Node { pool: Some(Pool::new(limit)), ..Node::new(limit.capacity, query_bytes_max) }))
+    }
+
+    /// The same for the queries of rules.
+    pub fn for_rules(limit: Limit, query_bytes_max: u64) -> Self {
+        let pool = Some(Pool::new(limit));
+        Self(Arc::new(Node { pool, is_for_rules: true, ..Node::new(limit.capacity, query_bytes_max) }))
     }
 
     /// Without bounds, for tools and tests.
@@ -72,16 +105,35 @@ impl QueryMemory {
         Self::new(u64::MAX, u64::MAX)
     }
 
-    /// The account of a query that starts.
+    /// The account of work for no tenant.
     pub fn account(&self) -> Account {
         self.account_within(u64::MAX)
     }
 
     /// The same for a query that may hold less than others.
     pub fn account_within(&self, bytes_max: u64) -> Account {
+        self.open(self.0.pool.as_ref().map(|pool| Lease::new(pool.claim(&BACKGROUND.into()))), bytes_max)
+    }
+
+    /// The account of a tenant's query.
+    pub fn account_for(&self, tenant: &Arc<str>) -> Account {
+        self.account_for_within(tenant, u64::MAX)
+    }
+
+    /// The same for a query that may hold less than others.
+    pub fn account_for_within(&self, tenant: &Arc<str>, bytes_max: u64) -> Account {
+        self.open(self.0.pool.as_ref().map(|pool| Lease::new(pool.claim(tenant))), bytes_max)
+    }
+
+    /// The use and refusals of each tenant.
+    pub fn report(&self) -> Report {
+        self.0.pool.as_ref().map_or_else(|| Report { capacity: self.0.bytes_max, ..Report::default() }, Pool::report)
+    }
+
+    fn open(&self, lease: Option<Lease>, bytes_max: u64) -> Account {
         let is_of_tenant = bytes_max < self.0.query_bytes_max;
         let bytes_max = bytes_max.min(self.0.query_bytes_max);
-        Account(Arc::new(Query { node: self.clone(), held: AtomicU64::new(0), bytes_max, is_of_tenant }))
+        Account(Arc::new(Query { node: self.clone(), held: AtomicU64::new(0), bytes_max, is_of_tenant, lease }))
     }
 
     /// Bytes that all queries hold now.
@@ -138,6 +190,46 @@ impl Account {
         &self.0.node
     }
 
+    /// Whether the query is that of a rule.
+    pub fn is_for_rules(&self) -> bool {
+        self.0.node.0.is_for_rules
+    }
+
+    /// Whether another query needs the memory. All charges then fail, until the account is empty.
+    pub fn must_yield(&self) -> bool {
+        self.0.lease.as_ref().is_some_and(|lease| lease.claim.must_yield())
+    }
+
+    /// Is ready once the query must yield. For `std::future::poll_fn`.
+    pub fn poll_yield(&self, context: &mut Context<'_>) -> Poll<()> {
+        self.0.lease.as_ref().map_or(Poll::Pending, |lease| lease.claim.poll_yield(context))
+    }
+
+    /// Returns the error for a query that yields, and counts it for the tenant.
+    pub fn refusal(&self) -> Exceeded {
+        if let Some(lease) = &self.0.lease {
+            lease.count_refusal();
+        }
+        Exceeded::Node { bytes_max: self.0.node.0.bytes_max }
+    }
+
+    /// See [`crate::fair::Claim::set_stalled`].
+    pub fn set_stalled(&self, is_stalled: bool) {
+        if let Some(lease) = &self.0.lease {
+            lease.claim.set_stalled(is_stalled);
+        }
+    }
+
+    fn take_from_node(&self, bytes: u64) -> bool {
+        let node = &*self.0.node.0;
+        let Some(lease) = &self.0.lease else { return take(&node.held, bytes, node.bytes_max) };
+        let is_taken = lease.take(bytes, self.held_bytes(), self.0.bytes_max);
+        if is_taken {
+            node.held.fetch_add(bytes, Ordering::Relaxed);
+        }
+        is_taken
+    }
+
     fn reserve(&self, bytes: u64) -> Result<(), Exceeded> {
         let node = &*self.0.node.0;
         let exceeded = if !take(&self.0.held, bytes, self.0.bytes_max) {
@@ -145,9 +237,9 @@ impl Account {
                 true => Exceeded::Tenant { bytes_max: self.0.bytes_max },
                 false => Exceeded::Query { bytes_max: self.0.bytes_max },
             }
-        } else if !take(&node.held, bytes, node.bytes_max) {
-            self.0.held.fetch_sub(bytes, Ordering::Relaxed);
-            Exceeded::Node { bytes_max: node.bytes_max }
+        } else if !self.take_from_node(bytes) {
+            self.shrink(bytes);
+            self.refusal()
         } else {
             return Ok(());
         };
@@ -156,8 +248,19 @@ impl Account {
     }
 
     fn release(&self, bytes: u64) {
-        self.0.held.fetch_sub(bytes, Ordering::Relaxed);
         self.0.node.0.held.fetch_sub(bytes, Ordering::Relaxed);
+        if let Some(lease) = &self.0.lease {
+            lease.give(bytes);
+        }
+        self.shrink(bytes);
+    }
+
+    fn shrink(&self, bytes: u64) {
+        // The thread that empties the account must see all that other threads have given to the lease.
+        let held = self.0.held.fetch_sub(bytes, Ordering::AcqRel) - bytes;
+        if let Some(lease) = &self.0.lease {
+            lease.trim(held);
+        }
     }
 }
 
@@ -305,5 +408,22 @@ mod tests {
         assert!(Exceeded::Node { bytes_max: 1 << 19 }.to_string().contains("0.50 MiB"));
         let of_tenant = QueryMemory::new(100, 60).account_within(50).charge(51).unwrap_err();
         assert!(of_tenant.to_string().contains("a single query (limit: 50 bytes)"), "{of_tenant}");
+    }
+
+    #[test]
+    fn a_lone_tenant_has_all_memory_and_yields_to_a_small_one() {
+        let memory = QueryMemory::shared(Limit { capacity: 8 << 20, reserve: 4 << 20 }, 4 << 20);
+        let [first, second, third, small] = ["a", "a", "a", "b"].map(|name| memory.account_for(&name.into()));
+        let mut held = [first.open(), second.open()];
+        (0..2048).for_each(|step| held[step / 1024].add(STEP_BYTES).unwrap());
+        assert_eq!(third.charge(1).unwrap_err(), Exceeded::Node { bytes_max: 8 << 20 });
+        let _small = small.charge(1 << 20).unwrap();
+        assert_eq!([&first, &second, &small].map(Account::must_yield), [true, false, false]);
+        held[0].set(1).unwrap();
+        assert!(first.charge(1).is_err() && first.charge(1).is_err());
+        drop(held);
+        let large = memory.report().tenants["a"];
+        assert_eq!((large.used, large.refusals, memory.held_bytes()), (0, 2, 1 << 20));
+        assert!(first.charge(1).is_ok(), "an empty account begins anew");
     }
 }

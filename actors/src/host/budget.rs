@@ -6,9 +6,13 @@ use std::time::Duration;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use trine_query::memory::QueryMemory;
+use trine_store::fair::Limit;
 use trine_store::tsdb::BlockCache;
 
 /// Shares of the budget, in bytes. One place, so that they add up.
+///
+/// A reserve admits small tenants to a full pool (ADR 0067). Reserves, `rule_queries` and `tails` shrink no other share.
+/// They come from the room between the budget and the memory limit, which is twice the budget: see [`Self::pools_bytes`].
 #[derive(Clone, Copy, Debug)]
 pub struct Shares {
     /// Parts between their decoding and their acknowledgement.
@@ -53,6 +57,22 @@ pub struct Shares {
     pub transfers: u64,
     /// Answers to the reads of evicted blocks, and the index of their cache.
     pub cold: u64,
+    /// Memory of the queries of rules. Searches cannot take it.
+    pub rule_queries: u64,
+    /// Lines of tails that wait for their clients, with frames and socket buffers.
+    pub tails: u64,
+    /// Reserve beyond `series`.
+    pub series_reserve: u64,
+    /// Reserve beyond `query`.
+    pub query_reserve: u64,
+    /// Reserve beyond `rule_queries`.
+    pub rule_queries_reserve: u64,
+    /// Reserve beyond `rules`.
+    pub rules_reserve: u64,
+    /// Reserve beyond `generator`.
+    pub generator_reserve: u64,
+    /// Reserve beyond `tails`.
+    pub tails_reserve: u64,
 }
 
 impl Shares {
@@ -81,7 +101,23 @@ impl Shares {
             rules: (budget_bytes / 5).max(64 << 20),
             transfers: budget_bytes / 32,
             cold: budget_bytes / 32,
+            rule_queries: budget_bytes / 5,
+            tails: budget_bytes / 16,
+            series_reserve: budget_bytes / 32,
+            query_reserve: budget_bytes / 10,
+            rule_queries_reserve: budget_bytes / 20,
+            rules_reserve: budget_bytes / 32,
+            generator_reserve: budget_bytes / 128,
+            tails_reserve: budget_bytes / 64,
         }
+    }
+
+    /// Bytes of all pools that tenants share, if all are full and use their whole reserves. Series count with their samples.
+    pub fn pools_bytes(&self) -> u64 {
+        let series = (self.series + self.series_reserve) / 2 * 3;
+        let queries = self.query + self.query_reserve + self.tails + self.tails_reserve;
+        let rules = self.rule_queries + self.rule_queries_reserve + self.rules + self.rules_reserve;
+        series + queries + rules + self.generator + self.generator_reserve
     }
 }
 
@@ -89,8 +125,10 @@ impl Shares {
 #[derive(Debug)]
 pub struct Budget {
     pub shares: Shares,
-    /// The account of all queries on the node.
+    /// The account of all queries on the node, but for those of rules.
     pub queries: QueryMemory,
+    /// The account of the queries of rules, also of rules that other nodes evaluate.
+    pub rule_queries: QueryMemory,
     /// The account of the states of all rules on the node.
     pub rules: QueryMemory,
     /// The cache of all blocks on the node.
@@ -141,11 +179,13 @@ impl Budget {
     pub fn new(budget_bytes: u64) -> Self {
         let shares = Shares::of(budget_bytes);
         let permits = usize::try_from(shares.inflight / PERMIT_BYTES).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
-        let queries = QueryMemory::new(shares.query, shares.query / QUERY_PART);
+        let queries = Limit { capacity: shares.query, reserve: shares.query_reserve };
+        let rule_queries = Limit { capacity: shares.rule_queries, reserve: shares.rule_queries_reserve };
         Self {
             shares,
-            queries,
-            rules: QueryMemory::new(shares.rules, shares.rules),
+            queries: QueryMemory::shared(queries, shares.query / QUERY_PART),
+            rule_queries: QueryMemory::for_rules(rule_queries, shares.rule_queries / QUERY_PART),
+            rules: QueryMemory::shared(Limit { capacity: shares.rules, reserve: shares.rules_reserve }, shares.rules),
             block_cache: Arc::new(BlockCache::new(shares.block_cache as usize)),
             inflight: Arc::new(Semaphore::new(permits)),
             seals: Arc::new(Semaphore::new(seal_permits(shares.seals) as usize)),
@@ -305,5 +345,22 @@ mod tests {
         let shares = Shares::of(1 << 30);
         assert_eq!((shares.requests, shares.series_cache), (128 << 20, 32 << 20));
         assert_eq!(Shares::of(64 << 30).series_cache, 512 << 20);
+    }
+
+    #[test]
+    fn all_pools_with_their_reserves_leave_a_quarter_of_the_memory_limit() {
+        for budget_bytes in [256 << 20, 512 << 20, 1 << 30, 64 << 30] {
+            let shares = Shares::of(budget_bytes);
+            assert!(shares.pools_bytes() <= budget_bytes / 2 * 3, "{} bytes in {shares:?}", shares.pools_bytes());
+        }
+    }
+
+    #[test]
+    fn searches_take_no_memory_from_the_rules_of_their_tenant() {
+        let (budget, tenant) = (Budget::new(100 << 20), Arc::<str>::from("a"));
+        let _full = [10 << 20; 2].map(|bytes| budget.queries.account_for(&tenant).charge(bytes).unwrap());
+        let (search, rule) = (budget.queries.account_for(&tenant), budget.rule_queries.account_for(&tenant));
+        assert!(search.charge(1).is_err() && !search.is_for_rules());
+        assert!(rule.charge(10 << 20).is_ok() && rule.is_for_rules());
     }
 }

@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::{Limit, Standing, Verdict};
+use super::{Limit, Standing, Verdict, payer};
 
 /// Tenants whose waits and refusals a pool keeps. With names of 150 bytes, that is about 1 MiB.
 const TALLIES_MAX: usize = 4096;
+/// A claim takes at most this part of the free room ahead.
+const AHEAD_PART: u64 = 64;
 
 /// Bytes or places that tenants share. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -32,6 +34,8 @@ struct State {
     /// Tenants with claims.
     tenants: BTreeMap<Arc<str>, Tenant>,
     tallies: BTreeMap<Arc<str>, Tally>,
+    /// Claims that yield to every request, with their tenants.
+    stalled: BTreeMap<u64, Arc<str>>,
 }
 
 #[derive(Debug, Default)]
@@ -114,15 +118,17 @@ impl Pool {
         self.lock().total
     }
 
-    /// A claim that holds nothing yet.
+    /// A claim that holds nothing yet. It counts for the [`payer`] of the name.
     pub fn claim(&self, tenant: &Arc<str>) -> Claim {
+        let name = payer(tenant);
+        let tenant: Arc<str> = if name.len() == tenant.len() { tenant.clone() } else { name.into() };
         let holder = Holder::default();
         let must_yield = holder.must_yield.clone();
         let mut state = self.lock();
         state.claims_made += 1;
         let id = state.claims_made;
         state.tenants.entry(tenant.clone()).or_default().holders.insert(id, holder);
-        Claim { pool: self.clone(), tenant: tenant.clone(), id, must_yield }
+        Claim { pool: self.clone(), tenant, id, must_yield }
     }
 
     /// Counts a request that had to wait.
@@ -158,6 +164,7 @@ impl Pool {
 
 impl State {
     fn tally(&mut self, tenant: &str) -> &mut Tally {
+        let tenant = payer(tenant);
         let name = self.tallies.get_key_value(tenant).map(|(name, _)| name.clone());
         if name.is_none() && self.tallies.len() >= TALLIES_MAX {
             let least = self.tallies.iter().min_by_key(|(_, tally)| (tally.refusals, tally.waits));
@@ -186,6 +193,25 @@ impl State {
         wakers
     }
 
+    /// Tells stalled holders to yield, the oldest first, until they free `needed`. Returns the amount that they will free.
+    fn evict_stalled(&mut self, needed: u64, wakers: &mut Vec<Waker>) -> u64 {
+        let mut leaving = 0;
+        for (id, name) in &self.stalled {
+            if leaving >= needed {
+                break;
+            }
+            let Some(tenant) = self.tenants.get_mut(name) else { continue };
+            let Some(holder) = tenant.holders.get_mut(id).filter(|holder| holder.held > 0) else { continue };
+            leaving += holder.held;
+            if !holder.must_yield.swap(true, Ordering::Relaxed) {
+                wakers.append(&mut holder.wakers);
+                tenant.yielding += holder.held;
+                self.yielding += holder.held;
+            }
+        }
+        leaving
+    }
+
     fn of(&mut self, claim: &Claim) -> Option<&mut Holder> {
         self.tenants.get_mut(&claim.tenant)?.holders.get_mut(&claim.id)
     }
@@ -209,30 +235,47 @@ impl State {
 impl Claim {
     /// Takes `amount` more. A claim that must yield gets nothing.
     pub fn take(&self, amount: u64) -> Result<(), Full> {
+        self.take_ahead(amount, 0).map(drop)
+    }
+
+    /// Takes `amount`, and up to `ahead_max` more from room that is free. Returns that surplus.
+    pub fn take_ahead(&self, amount: u64, ahead_max: u64) -> Result<u64, Full> {
         if amount == 0 {
-            return Ok(());
+            return Ok(0);
         }
         let limit = self.pool.limit();
         let mut guard = self.pool.lock();
         let state = &mut *guard;
+        let mut wakers = Vec::new();
+        let wanted = state.total.saturating_add(amount);
+        let excess = wanted.saturating_sub(limit.capacity);
+        let leaving = if self.must_yield() { 0 } else { state.evict_stalled(excess, &mut wakers) };
         let tenant = state.tenants.entry(self.tenant.clone()).or_default();
         let tenants = state.users + u64::from(tenant.used == 0);
         let share = limit.equal_share(tenants);
         let standing = Standing { total: state.total, tenants, used: tenant.used, borrowed: tenant.borrowed };
         let may_grow = !self.must_yield() && state.total.checked_add(amount).is_some();
-        let (taken, total_max) = match if may_grow { limit.judge(standing, amount) } else { Verdict::OverShare } {
-            Verdict::OverShare => return Err(Full { share, tenants, is_over_share: true }),
+        let verdict = match may_grow {
+            false => Verdict::OverShare,
+            // Half of the reserve bridges the time until stalled holders are gone.
+            true if excess <= leaving.min(limit.reserve / 2) => Verdict::Fits,
+            true => limit.judge(standing, amount),
+        };
+        let (taken, total_max) = match verdict {
+            Verdict::OverShare => (Err(Full { share, tenants, is_over_share: true }), u64::MAX),
             Verdict::NoReserve => (Err(Full { share, tenants, is_over_share: false }), limit.capacity - amount),
             Verdict::Fits | Verdict::Borrows => {
+                let ahead = ahead_max.min(limit.capacity.saturating_sub(wanted) / AHEAD_PART);
+                let amount = amount + ahead;
                 tenant.holders.entry(self.id).or_default().held += amount;
                 tenant.used += amount;
                 state.total += amount;
                 state.users = tenants;
                 tenant.borrowed = (tenant.borrowed + amount).min(state.total.saturating_sub(limit.capacity));
-                (Ok(()), limit.capacity)
+                (Ok(ahead), limit.capacity)
             }
         };
-        let wakers = state.reclaim(total_max, share);
+        wakers.append(&mut state.reclaim(total_max, share));
         drop(guard);
         wakers.into_iter().for_each(Waker::wake);
         taken
@@ -241,6 +284,16 @@ impl Claim {
     /// Gives `amount` back, at most all that is held.
     pub fn give(&self, amount: u64) {
         self.pool.lock().give(self, amount);
+    }
+
+    /// Marks a holder whose client takes nothing. It yields to every request that finds the pool full, also of its own tenant.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        let mut state = self.pool.lock();
+        if is_stalled {
+            state.stalled.insert(self.id, self.tenant.clone());
+        } else {
+            state.stalled.remove(&self.id);
+        }
     }
 
     /// Whether a smaller tenant needs the room. The holder should end, or give some back and [`Self::resume`].
@@ -287,6 +340,7 @@ impl Drop for Claim {
     fn drop(&mut self) {
         let mut state = self.pool.lock();
         state.give(self, u64::MAX);
+        state.stalled.remove(&self.id);
         let Some(tenant) = state.tenants.get_mut(&self.tenant) else { return };
         let holder = tenant.holders.remove(&self.id);
         if tenant.holders.is_empty() {

@@ -73,3 +73,22 @@ fn the_report_keeps_the_most_refused_tenants() {
     assert_eq!(report.tenants.len(), 4096);
     assert_eq!(report.tenants["loud"], Use { used: 3, refusals: 9, ..Use::default() });
 }
+
+#[test]
+fn a_stalled_holder_yields_to_its_own_tenant_once_the_pool_is_full() {
+    let pool = Pool::new(Limit { capacity: 100, reserve: 50 });
+    let held = [30, 30, 30].map(|amount| holding(&pool, "a", amount));
+    held.iter().for_each(|claim| claim.set_stalled(true));
+    held[0].set_stalled(false);
+    let next = holding(&pool, "a", 10);
+    assert_eq!(held.each_ref().map(Claim::must_yield), [false; 3]);
+    assert_eq!(flood(&next), 25);
+    assert_eq!(held.each_ref().map(Claim::must_yield), [false, true, false]);
+}
+
+#[test]
+fn companions_and_lists_get_no_share_of_their_own() {
+    let pool = Pool::new(Limit { capacity: 100, reserve: 50 });
+    let _held = ["a", "a~kept", "a|b"].map(|name| holding(&pool, name, 10));
+    assert_eq!((pool.report().tenants.len(), pool.report().tenants["a"].used), (1, 30));
+}
