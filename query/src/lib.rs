@@ -24,6 +24,7 @@
 //! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
 pub mod across;
+pub mod aside;
 pub mod cold;
 pub mod completeness;
 pub mod depth;

@@ -136,7 +136,10 @@ pub(super) async fn stream(
     let mut completeness = Completeness::default();
     while let Some(item) = items.next().await {
         match item? {
-            Item::Frame(bytes) => take(bytes)?,
+            Item::Frame(bytes) => {
+                crate::aside::weigh(ctx, bytes.len() as u64).await?;
+                take(bytes)?;
+            }
             Item::ShardDone(answer) => completeness.add(answer),
             Item::Note(text) => completeness.note(text),
         }

@@ -52,6 +52,7 @@ pub(super) async fn ask(
     while let Some(item) = items.next().await {
         match item? {
             Item::Frame(frame) => {
+                crate::aside::weigh(ctx, frame.len() as u64).await?;
                 let _decoding = memory::decoding(&ctx.memory, frame.len())?;
                 match decode_frame(frame)? {
                     Reply::Cost(cost) => {

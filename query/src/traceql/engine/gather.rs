@@ -37,6 +37,7 @@ pub(super) async fn gather(
     while let Some(item) = items.next().await {
         match item? {
             Item::Frame(bytes) => {
+                crate::aside::weigh(ctx, bytes.len() as u64).await?;
                 let _decoding = memory::decoding(&ctx.memory, bytes.len())?;
                 let frame = Frame::read(&bytes)?;
                 if let Some(metrics) = frame.metrics {
