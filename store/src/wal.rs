@@ -239,6 +239,17 @@ impl Wal {
         });
     }
 
+    /// Writes some stream's vote once more, so that the caller can time a real write and its sync. Changes nothing.
+    pub fn probe(&self, done: Done) {
+        self.enqueue(done, |index| {
+            let mark = Mark::Vote;
+            let voted = index.ids().into_iter().find_map(|stream| Some((stream, index.mark(stream, mark)?)));
+            let Some((stream, value)) = voted else { return Ok(None) };
+            index.set_mark(stream, mark, value.clone())?;
+            Ok(Some(writer::Change::Mark { stream, mark, value }))
+        });
+    }
+
     /// Drops the entries from `index` on.
     pub fn truncate_from(&self, stream: u64, index: u64, done: Done) {
         self.enqueue(done, |streams| {

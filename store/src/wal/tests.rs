@@ -102,6 +102,19 @@ fn a_real_directory_keeps_what_was_acknowledged() {
 }
 
 #[test]
+fn a_probe_syncs_a_record_and_changes_nothing() {
+    let disk = MemDisk::default();
+    let wal = filled(&disk);
+    let before = wal.stats().fsyncs;
+    wait(|done| wal.probe(done)).unwrap();
+    assert!(wal.stats().fsyncs > before);
+    drop(wal);
+    let (wal, report) = open(&disk);
+    assert_eq!(report.corrupt, []);
+    assert_eq!([1, 2, 3].map(|stream| wal.mark(stream, Mark::Vote)), [None, None, Some(payload(10, 3))]);
+}
+
+#[test]
 fn refused_operations_change_nothing() {
     let disk = MemDisk::default();
     let (wal, _) = open(&disk);
