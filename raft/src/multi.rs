@@ -11,10 +11,11 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, timeout};
 
 use crate::config::MultiConfig;
 use crate::confirm::{Confirmer, Readers};
-use crate::connections::Connections;
+use crate::connections::{Connections, Lane};
 use crate::device::LogDevice;
 use crate::error::{Error, NotLeader};
 use crate::group::{Group, fatal_error};
@@ -22,7 +23,7 @@ use crate::hand_over;
 use crate::ids::{GroupId, NodeId, ReplicaId};
 use crate::log_store::DeviceLog;
 use crate::machine::Machine;
-use crate::network::Network;
+use crate::network::{Network, client};
 use crate::peers::PeerBook;
 use crate::progress::Progress;
 use crate::registry::{OpenGroup, Opened, Registry};
@@ -32,6 +33,7 @@ use crate::sled_store::{self, SledLog};
 use crate::state_machine::{Raft, StateMachine};
 use crate::status::GroupStatus;
 use crate::type_config::{LogId, TypeConfig, from_log_id};
+use crate::wire::{VERSION, proto};
 use crate::{pulse, succession};
 
 /// Where a group keeps its log.
@@ -94,6 +96,26 @@ impl Multi {
     /// Lets groups share their messages, and idle ones sleep, from now on. All nodes must know feature level 3.
     pub fn share_messages(&self) {
         self.connections.share();
+    }
+
+    /// Lets other nodes win elections. A replica here then stands only after they have had their turn. It still votes.
+    pub fn defer_elections(&self, defers: bool) {
+        self.registry.defers_elections.store(defers, Ordering::Relaxed);
+    }
+
+    /// Times an empty question to `node`, up to `within`. `None` if the node is unknown or refuses.
+    pub async fn round_trip(&self, node: NodeId, within: Duration) -> Option<Duration> {
+        let cluster = self.config.cluster.clone();
+        let request = proto::ConfirmRequest { version: VERSION, cluster, node: node.0, ..Default::default() };
+        let connections = Arc::clone(&self.connections);
+        let trip = self.handle.spawn(async move {
+            // The question queues behind appends, so it also shows a link that is too narrow for them.
+            let mut client = client(connections.channel(node, Lane::Trunk)?);
+            let sent = Instant::now();
+            let is_refused = matches!(timeout(within, client.confirm(request)).await, Ok(Err(_)));
+            (!is_refused).then(|| sent.elapsed())
+        });
+        trip.await.ok().flatten()
     }
 
     /// Whether the status of any group has changed since the last call. A hint for one caller, who must also look from time to time.

@@ -84,7 +84,9 @@ fn beat(
                 registry.silence.notify_one();
             }
             let hears_leader = metrics.current_leader.is_some() && silence < interval * 2;
-            return (!pulses.is_waiting(now) && !hears_leader, false);
+            // The other followers stand within a lease and an election timeout.
+            let defers = registry.defers_elections.load(Ordering::Relaxed) && silence < opened.config.election_max * 3;
+            return (!pulses.is_waiting(now) && !hears_leader && !defers, false);
         }
         let Some(sleepers) = sleepers else { return (true, false) };
         let may_sleep = pulses.may_sleep(metrics);

@@ -49,6 +49,8 @@ pub(crate) struct Registry {
     pub(crate) silence: Notify,
     /// Whether the status of a group has changed. See [`crate::Multi::take_changes`].
     pub(crate) has_changes: Arc<AtomicBool>,
+    /// See [`crate::Multi::defer_elections`].
+    pub(crate) defers_elections: AtomicBool,
 }
 
 enum Slot {

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -27,6 +28,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(60);
 const REFUSAL_PATIENCE: Duration = Duration::from_millis(100);
 /// Time between the candidacies of two followers, so that they do not spoil each other's election.
 const TURN: Duration = Duration::from_millis(30);
+/// The turn of a node that defers its elections. It must stand in the end, because it may have the longest log.
+const DEFERRED_TURN: Duration = Duration::from_millis(500);
 
 /// Runs until the runtime ends.
 pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers: Arc<PeerBook>) {
@@ -34,6 +37,7 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers
     let suspect = config.heartbeat * 2..config.election_max * 2;
     loop {
         let peers = &peers;
+        let defers = registry.defers_elections.load(Ordering::Relaxed);
         let mut leaders = leaders(&config, &registry);
         leaders.retain(|_, (silence, _)| *silence < suspect.end);
         // No node becomes a suspect before this pause is over.
@@ -43,7 +47,7 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers
         join_all(leaders.into_iter().map(|(node, (_, groups))| async move {
             if peers.refuses(node, REFUSAL_PATIENCE).await {
                 join_all(groups.iter().map(|(leader, opened)| async move {
-                    if let Err(error) = succeed(opened, *leader).await {
+                    if let Err(error) = succeed(opened, *leader, defers).await {
                         debug!(%error, "a group has stopped before its election");
                     }
                 }))
@@ -76,7 +80,7 @@ fn leaders(config: &MultiConfig, registry: &Registry) -> BTreeMap<NodeId, Led> {
 }
 
 /// Drops the lease of `leader`, and stands for election unless another follower has been faster.
-async fn succeed(opened: &Opened, leader: ReplicaId) -> Result<(), Fatal<TypeConfig>> {
+async fn succeed(opened: &Opened, leader: ReplicaId, defers: bool) -> Result<(), Fatal<TypeConfig>> {
     let vote = opened.metrics.borrow_watched().vote;
     if vote.leader_id.node_id != leader.0 {
         return Ok(());
@@ -86,7 +90,7 @@ async fn succeed(opened: &Opened, leader: ReplicaId) -> Result<(), Fatal<TypeCon
     let _never_refused = opened.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader.0, None)).await?;
     let turns =
         opened.status.borrow().voters.keys().filter(|voter| **voter != leader && **voter < opened.replica).count();
-    tokio::time::sleep(TURN * turns as u32).await;
+    tokio::time::sleep(if defers { DEFERRED_TURN } else { TURN * turns as u32 }).await;
     if opened.metrics.borrow_watched().vote == vote {
         opened.raft.trigger().elect(true).await?;
     }
