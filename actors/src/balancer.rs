@@ -88,7 +88,16 @@ pub(crate) fn able_nodes(context: &NodeContext, meta: &MetaState, now_ms: u64) -
     // A leader without Prometheus' configuration would neither scrape the targets of its shards nor evaluate their rules.
     let is_configured = |node: &u64| live.get(node).is_some_and(|peer| peer.labels != Peer::UNCONFIGURED);
     let (configured, others): (BTreeSet<u64>, _) = meta.nodes.keys().copied().filter(may_lead).partition(is_configured);
-    if configured.is_empty() { others } else { configured }
+    let able = if configured.is_empty() { others } else { configured };
+    let (slow, mut fast): (BTreeSet<u64>, _) = able.into_iter().partition(|node| context.is_slow(*node));
+    // A slow leader is better than none.
+    let is_needed = |node: &u64| {
+        let mut held = meta.shards.values().filter(|record| record.on_node(*node).is_some());
+        held.any(|record| record.replicas.iter().all(|other| !fast.contains(&other.node)))
+    };
+    let needed: Vec<u64> = slow.into_iter().filter(is_needed).collect();
+    fast.extend(needed);
+    fast
 }
 
 impl Balancer {

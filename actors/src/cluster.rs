@@ -33,6 +33,7 @@ mod scraping;
 mod service;
 mod services;
 mod settings;
+mod slowness;
 mod snapshots;
 mod stateful_set;
 mod strangers;

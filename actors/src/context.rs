@@ -35,6 +35,7 @@ use crate::host::disk::DiskGuard;
 use crate::host::healing::Healing;
 use crate::host::identity::Identity;
 use crate::host::level::{Level, speaks_tls};
+use crate::host::slowness::Verdicts;
 use crate::host::watchdog::Watchdog;
 use crate::meta::{MetaMachine, MetaState, NodeRecord};
 use crate::rpc::{Peers, proto};
@@ -116,6 +117,7 @@ pub(crate) struct NodeContext {
     /// Whether another node is told to use a tier.
     pub(crate) peer_wants_tier: AtomicBool,
     pub(crate) presence: Presence,
+    pub(crate) slowness: ArcSwap<Verdicts>,
     /// Settings that the files of the nodes agree on. They count while the cluster has no table of settings.
     pub(crate) declared: ArcSwapOption<FileSettings>,
     /// Pool of the shards: encoding and sealing. Queries have another one, so that neither starves the other.
@@ -183,6 +185,7 @@ impl NodeContext {
             clocks: ClockSkew::new(config.future_ms_max, &config.data_dir),
             peer_wants_tier: AtomicBool::new(false),
             presence: Presence::default(),
+            slowness: ArcSwap::default(),
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),
             slots: Slots::new(config.pool_threads),
@@ -335,8 +338,18 @@ impl NodeContext {
         }
     }
 
-    /// Whether this node is to lead nothing, because it is leaving, has a wrong clock or is in maintenance.
+    /// Whether a node is much slower than a majority. Requests should not wait for it.
+    pub(crate) fn is_slow(&self, node: u64) -> bool {
+        self.slowness.load().report(node).cause.is_some()
+    }
+
+    /// Whether this node hands over each leader that has an heir.
     pub(crate) fn yields_leaders(&self) -> bool {
+        self.must_lead_nothing() || self.is_slow(self.node_id())
+    }
+
+    /// Whether this node is to lead nothing, because it is leaving, has a wrong clock or is in maintenance.
+    pub(crate) fn must_lead_nothing(&self) -> bool {
         *self.leaving.borrow()
             || self.clocks.wrong_s().is_some()
             || self.meta().in_maintenance(self.node_id(), unix_ms())

@@ -21,6 +21,7 @@ use transport::{KeyedTransport, Senders};
 
 use crate::error::Error;
 use crate::host::level::speaks_tls;
+use crate::host::slowness::Report;
 use crate::meta::NodeRecord;
 
 /// State of a live peer, as it announces it.
@@ -85,6 +86,7 @@ pub struct Gossip {
     own: watch::Sender<(String, bool)>,
     space: watch::Sender<Space>,
     labels: watch::Sender<String>,
+    slowness: watch::Sender<Slowness>,
     /// Addresses to talk to soon.
     greeted: watch::Sender<Vec<SocketAddr>>,
     id: watch::Sender<u64>,
@@ -98,6 +100,14 @@ pub struct Gossip {
 struct Space {
     disk_full: bool,
     room_from_ms: [i64; 3],
+}
+
+/// Reports of slowness. They change often under load, so they are no part of [`Peer`] and wake no task.
+#[derive(Debug, Default)]
+struct Slowness {
+    /// This node's report as JSON. Empty before the first one.
+    own: String,
+    heard: BTreeMap<u64, Report>,
 }
 
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -118,10 +128,18 @@ impl Gossip {
         let (labels, labels_rx) = watch::channel(own.peer.labels.clone());
         let (id, id_rx) = watch::channel(own.peer.node.id);
         let (company, has_company) = watch::channel(false);
-        let announced =
-            Announced { id: id_rx, company, own: own_rx, space: space_rx, labels: labels_rx, greeted: greeted.clone() };
+        let slowness = watch::Sender::new(Slowness::default());
+        let announced = Announced {
+            id: id_rx,
+            company,
+            own: own_rx,
+            space: space_rx,
+            labels: labels_rx,
+            slowness: slowness.clone(),
+            greeted: greeted.clone(),
+        };
         let task = tokio::spawn(supervise(own, transport, handle, live_tx, announced));
-        Ok(Self { live, own: own_tx, space, labels, greeted, id, has_company, senders, task })
+        Ok(Self { live, own: own_tx, space, labels, slowness, greeted, id, has_company, senders, task })
     }
 
     /// Live peers and their changes.
@@ -170,6 +188,16 @@ impl Gossip {
             }
             is_new
         });
+    }
+
+    /// Says whether this node is slow.
+    pub(crate) fn announce_slowness(&self, report: Report) {
+        self.slowness.send_modify(|known| known.own = serde_json::to_string(&report).unwrap_or_default());
+    }
+
+    /// The last report of each node. Dead nodes are included, because a slow node often seems dead for a moment.
+    pub(crate) fn slowness(&self) -> BTreeMap<u64, Report> {
+        self.slowness.borrow().heard.clone()
     }
 
     /// Talks to a node that may not be known yet.
@@ -231,6 +259,7 @@ struct Announced {
     own: watch::Receiver<(String, bool)>,
     space: watch::Receiver<Space>,
     labels: watch::Receiver<String>,
+    slowness: watch::Sender<Slowness>,
     greeted: watch::Sender<Vec<SocketAddr>>,
 }
 
@@ -277,7 +306,7 @@ async fn supervise(
 
 /// Returns when the member has ended.
 async fn run(handle: &ChitchatHandle, live: &watch::Sender<Peers>, announced: &mut Announced) {
-    let Announced { id, company, own: announced, space, labels, greeted } = announced;
+    let Announced { id, company, own: announced, space, labels, slowness, greeted } = announced;
     let mut greetings = greeted.subscribe();
     let mut watcher = handle.with_chitchat(|c| c.live_nodes_watcher()).await;
     let termination = handle.termination_watcher();
@@ -287,6 +316,7 @@ async fn run(handle: &ChitchatHandle, live: &watch::Sender<Peers>, announced: &m
         let (cluster, ready) = announced.borrow_and_update().clone();
         let Space { disk_full, room_from_ms } = *space.borrow_and_update();
         let own_labels = labels.borrow_and_update().clone();
+        let own_report = slowness.borrow().own.clone();
         let peers = handle
             .with_chitchat(|c| {
                 let state = c.self_node_state();
@@ -297,7 +327,13 @@ async fn run(handle: &ChitchatHandle, live: &watch::Sender<Peers>, announced: &m
                 if !own_labels.is_empty() {
                     state.set("labels", &own_labels);
                 }
+                if !own_report.is_empty() {
+                    state.set("slowness", &own_report);
+                }
                 let states = c.node_states();
+                // The newest generation of a node comes last, and replaces the others.
+                let heard = states.iter().filter_map(|(id, state)| report_of(id, state));
+                slowness.send_modify(|known| known.heard = heard.collect());
                 company.send_replace(states.len() > 1);
                 c.live_nodes()
                     .chain(std::iter::once(c.self_chitchat_id()))
@@ -350,6 +386,10 @@ fn peer_of(id: &ChitchatId, state: &chitchat::NodeState) -> Option<(u64, Peer)> 
         node_id,
         Peer { node, cluster, rejoin: get("rejoin"), ready, disk_full, room_from_ms, gossip, labels },
     ))
+}
+
+fn report_of(id: &ChitchatId, state: &chitchat::NodeState) -> Option<(u64, Report)> {
+    Some((u64::from_str_radix(&id.node_id, 16).ok()?, serde_json::from_str(state.get("slowness")?).ok()?))
 }
 
 /// Three numbers of ms; what is no number, or was not said, is room for all.

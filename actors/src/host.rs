@@ -11,6 +11,7 @@ pub mod level;
 pub(crate) mod note;
 pub(crate) mod owner;
 pub(crate) mod pace;
+pub mod slowness;
 #[cfg(debug_assertions)]
 pub mod virtual_host;
 pub mod watchdog;

@@ -24,7 +24,7 @@ use trine_raft::{Group, NodeId, ReplicaId};
 use trine_store::entry::encode_raise;
 
 use self::salvage::Salvage;
-use crate::balancer::vote_patience;
+use crate::balancer::{able_nodes, vote_patience};
 use crate::context::{NodeContext, NodeLog};
 use crate::error::{Error, chain};
 use crate::host::clock::unix_ms;
@@ -341,7 +341,8 @@ impl Reconciler {
 
     /// Moves leaders of shards that another node should lead, a few a round.
     async fn balance_leaders(&mut self, state: &MetaState, live: &BTreeSet<u64>) {
-        if self.context.yields_leaders() {
+        // A slow node may keep leaders that have no heir, but not with a full disk.
+        if self.context.must_lead_nothing() || (self.context.yields_leaders() && !self.context.disk.is_full()) {
             return;
         }
         let preferred = match state.level {
@@ -359,6 +360,11 @@ impl Reconciler {
             let Some(&target) = preferred.get(shard) else { continue };
             let rested = since.elapsed() >= LEADER_REST || self.context.disk.is_full();
             if target == me || !rested || moved >= 4 || !peer_ready(&self.context, target) {
+                continue;
+            }
+            // The plan may be older than the target's slowness, and it gives a recovered node all leaders at once.
+            let is_barred = self.context.slowness.load().bars(target, *shard);
+            if is_barred && able_nodes(&self.context, state, unix_ms()).contains(&me) {
                 continue;
             }
             let Some(to) = state.shards[shard].on_node(target) else { continue };

@@ -23,6 +23,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs but has not been ready for 15 minutes."
 
+      - alert: TrineNodeSlow
+        # All nodes report a slow one, because its own scrapes may time out.
+        expr: max by (job, node_name, cause) (max_over_time(trine_cluster_slow_node[2m])) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.cause }} of {{ $labels.node_name }} is much slower than that of the other nodes."
+
       - alert: TrineTwoClusters
         expr: trine_cluster_foreign_nodes > 0
         for: 1m

@@ -225,7 +225,7 @@ async fn return_permit(context: Arc<NodeContext>) -> Result<Next, Failure> {
     Ok(Next::Now)
 }
 
-/// Leads nothing while this node is leaving or in maintenance. Runs until it is aborted.
+/// Leads nothing while this node is leaving, slow or in maintenance. Runs until it is aborted.
 async fn lead_nothing_when_asked(context: Arc<NodeContext>, job: Job) {
     let mut asked: BTreeMap<u32, Instant> = BTreeMap::new();
     // A change of voters that began just before shows up by the next look.

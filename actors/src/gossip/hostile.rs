@@ -8,7 +8,7 @@ use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig
 use tokio::net::UdpSocket;
 use tokio::runtime::Runtime;
 
-use super::{peer_of, transport};
+use super::{Report, peer_of, report_of, transport};
 
 /// Datagrams that one member is sent before a fresh one takes its place: what they said of nodes adds up.
 const DATAGRAMS_MAX: usize = 256;
@@ -79,9 +79,9 @@ impl Victim {
             }
             // Datagrams of one host are taken in order: the answer says that the message was, too.
             drop(self.ask(&self.greeting).await);
-            let looked_at = self
-                .handle
-                .with_chitchat(|c| c.node_states().iter().filter_map(|(id, state)| peer_of(id, state)).count());
+            let looked_at = self.handle.with_chitchat(|c| {
+                c.node_states().iter().filter_map(|(id, state)| peer_of(id, state).zip(report_of(id, state))).count()
+            });
             looked_at.await;
         });
     }
@@ -113,7 +113,10 @@ fn config(address: SocketAddr, seed: String) -> ChitchatConfig {
 }
 
 fn values() -> Vec<(String, String)> {
-    [("name", "n"), ("rpc", "127.0.0.1:1"), ("cluster", "")].map(|(k, v)| (k.to_owned(), v.to_owned())).to_vec()
+    let report = serde_json::to_string(&Report::default()).unwrap_or_default();
+    [("name", "n"), ("rpc", "127.0.0.1:1"), ("cluster", ""), ("slowness", report.as_str())]
+        .map(|(k, v)| (k.to_owned(), v.to_owned()))
+        .to_vec()
 }
 
 #[cfg(test)]

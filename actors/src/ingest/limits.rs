@@ -104,7 +104,12 @@ impl Limits {
 
     /// Nodes that may count.
     fn ready_nodes(&self) -> Vec<u64> {
-        self.context.live().into_iter().filter(|(_, peer)| peer.ready).map(|(node, _)| node).collect()
+        self.context
+            .live()
+            .into_iter()
+            .filter(|(node, peer)| peer.ready && !self.context.is_slow(*node))
+            .map(|(node, _)| node)
+            .collect()
     }
 
     /// The limits of the current metadata. A table that lagged behind would let a new node refuse data by default limits.
@@ -135,13 +140,14 @@ impl Limits {
     }
 
     /// The live node that counts for a tenant, and the number of live nodes. Each tenant has its own order of nodes, so another node
-    /// takes over when one dies, and the other tenants stay.
+    /// takes over when one dies or turns slow, and the other tenants stay.
     fn counting_node(&self, tenant: &str) -> (u64, u64) {
         let me = self.context.node_id();
         let Some(gossip) = self.context.gossip.get() else { return (me, 1) };
         let live = gossip.live();
         let live = live.borrow();
-        let ready = live.iter().filter(|(_, peer)| peer.ready).map(|(node, _)| *node);
+        let ready =
+            live.iter().filter(|(node, peer)| peer.ready && !self.context.is_slow(**node)).map(|(node, _)| *node);
         let best = ready.max_by_key(|node| key_hash(tenant, &node.to_le_bytes()));
         (best.unwrap_or(me), live.len().max(1) as u64)
     }

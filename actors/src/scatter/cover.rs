@@ -48,7 +48,9 @@ impl Covers {
         let me = context.node_id();
         let live = context.live();
         // The followers on a full disk take no entries.
-        let is_fit = |node: u64| node == me || live.get(&node).is_some_and(|peer| peer.ready && !peer.disk_full);
+        let is_fit = |node: u64| {
+            node == me || live.get(&node).is_some_and(|peer| peer.ready && !peer.disk_full && !context.is_slow(node))
+        };
         let route = fewest_nodes(&meta, me, &is_fit);
         let shards = meta.shards.keys().copied().collect();
         let cover = Arc::new(Cover { meta, shards, route, made_at: Instant::now() });

@@ -10,4 +10,5 @@ mod reads;
 mod rules;
 mod settings;
 mod sleep;
+mod slow;
 mod state;

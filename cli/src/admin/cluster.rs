@@ -88,7 +88,7 @@ fn node_table(nodes: &[AdminNode]) -> String {
     rows.extend(nodes.iter().map(|node| {
         vec![
             node.name.clone(),
-            state_of(node).to_owned(),
+            state_of(node),
             node.version.clone(),
             node.http_address.as_ref().unwrap_or(&node.address).clone(),
             node.zone.clone(),
@@ -126,8 +126,8 @@ fn shard_table(shards: &[AdminShard]) -> String {
     listed(&rows)
 }
 
-fn state_of(node: &AdminNode) -> &'static str {
-    match (node.alive, node.disk_full, node.ready) {
+fn state_of(node: &AdminNode) -> String {
+    let state = match (node.alive, node.disk_full, node.ready) {
         _ if node.drained => "drained",
         (false, _, _) => "DEAD",
         // It answers queries, and takes no writes until there is room.
@@ -135,8 +135,12 @@ fn state_of(node: &AdminNode) -> &'static str {
         (true, false, false) => "not ready",
         (true, false, true) if node.draining => "draining",
         (true, false, true) if node.maintenance_until_unix_ms.is_some() => "maintenance",
-        (true, false, true) => "ready",
-    }
+        (true, false, true) => match &node.slow {
+            Some(cause) => return format!("SLOW {}", cause.to_uppercase()),
+            None => "ready",
+        },
+    };
+    state.to_owned()
 }
 
 pub(super) async fn flush(client: &Client) -> Result<(), Error> {
@@ -210,6 +214,13 @@ mod tests {
         ] {
             assert_eq!(state_of(&AdminNode { alive, disk_full, ready, ..AdminNode::default() }), state);
         }
+    }
+
+    #[test]
+    fn a_slow_node_shows_its_cause_while_it_lives() {
+        let slow = AdminNode { alive: true, ready: true, slow: Some("disk".into()), ..AdminNode::default() };
+        assert_eq!(state_of(&slow), "SLOW DISK");
+        assert_eq!(state_of(&AdminNode { alive: false, ..slow }), "DEAD");
     }
 
     #[test]

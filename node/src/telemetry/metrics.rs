@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use trine_actors::Cluster;
 use trine_actors::cluster::Replayed;
+use trine_actors::host::slowness::Delays;
 use trine_actors::host::watchdog::RuntimeKind;
 use trine_actors::ingest::spread::SpreadView;
 use trine_actors::meta::{META_SHARD, Operation, OperationState};
@@ -54,6 +55,31 @@ const METRICS: &[Metric<Snapshot>] = &[
         &[("node_name", "")],
         "1 for each node that is drained or removed. The cluster does not miss these nodes.",
         |s| s.cluster.meta().drained_names().into_iter().map(|name| reading([name], 1)).collect(),
+    ),
+    Metric::labelled(
+        Gauge,
+        "trine_cluster_slow_node",
+        &[("node_name", ""), ("cause", "cpu, disk, network")],
+        "1 for each live node that is much slower than a majority. Such a node hands its leaders over.",
+        |s| {
+            let meta = s.cluster.meta();
+            let slow = s.cluster.slow_nodes().into_iter();
+            slow.map(|(node, cause)| reading([meta.name_of(node).as_str(), cause.as_str()], 1)).collect()
+        },
+    ),
+    Metric::counter("trine_node_slow_total", "Times that this node has turned slow.", |s| {
+        f64::from(s.cluster.own_slowness().episodes)
+    }),
+    Metric::labelled(
+        Gauge,
+        "trine_node_delay_seconds",
+        &[("kind", "cpu, disk, network, queue")],
+        "Upper quartile of the last 20 delays that this node has probed, in seconds. It has steps of 5 ms, up to 1 s.",
+        |s| {
+            let Delays { cpu_ms, disk_ms, network_ms, queue_ms } = s.cluster.own_slowness().delays;
+            let delays = [("cpu", cpu_ms), ("disk", disk_ms), ("network", network_ms), ("queue", queue_ms)];
+            delays.map(|(kind, ms)| (vec![kind.to_owned()], seconds(u64::from(ms)))).into()
+        },
     ),
     Metric::gauge("trine_cluster_foreign_nodes", "Live nodes of another cluster that talk to this node.", |s| {
         s.cluster.foreign_nodes().len() as f64

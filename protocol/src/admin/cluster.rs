@@ -65,6 +65,10 @@ pub struct AdminNode {
     #[serde(default)]
     #[schema(required)]
     pub disk_full: bool,
+    /// The part of the node that is much slower than on a majority: `cpu`, `disk` or `network`; null if there is none.
+    #[serde(default)]
+    #[schema(required)]
+    pub slow: Option<String>,
     /// End of the node's maintenance, in Unix ms; null if it is not in maintenance.
     #[serde(default)]
     #[schema(required)]

@@ -9,7 +9,7 @@ use trine_raft::NodeId;
 use trine_store::shard::ShardConfig;
 
 use crate::cluster::services::Services;
-use crate::cluster::{first_voters, leave, scale_in, snapshots, upgrade, watches};
+use crate::cluster::{first_voters, leave, scale_in, slowness, snapshots, upgrade, watches};
 use crate::context::{NodeContext, NodeLog};
 use crate::host::device::WalDevice;
 use crate::ingest::{limits, spread};
@@ -110,6 +110,7 @@ fn start_jobs(jobs: &Jobs, context: &Arc<NodeContext>, services: &Arc<Services>,
     leave::start(jobs, context);
     scale_in::start(jobs, context);
     upgrade::start(jobs, context);
+    slowness::start(jobs, context);
     balancer::start(jobs, context);
     split::start(jobs, context);
     settings::start(jobs, context, services.expiry.clone());

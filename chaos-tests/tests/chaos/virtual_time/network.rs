@@ -53,6 +53,8 @@ struct State {
     bytes: u64,
     /// Pairs of sender and receiver between which no packet passes.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
+    /// Further delay of each packet to or from a node.
+    distances_ms: BTreeMap<IpAddr, u64>,
     listeners: BTreeMap<SocketAddr, mpsc::Sender<io::Result<Wire>>>,
     sockets: BTreeMap<SocketAddr, mpsc::Sender<RecvOutcome>>,
 }
@@ -65,6 +67,7 @@ impl Network {
             packets: 0,
             bytes: 0,
             cuts: BTreeSet::new(),
+            distances_ms: BTreeMap::new(),
             listeners: BTreeMap::new(),
             sockets: BTreeMap::new(),
         };
@@ -74,6 +77,11 @@ impl Network {
     /// Drops all packets in one direction.
     pub(crate) fn cut(&self, from: IpAddr, to: IpAddr) {
         self.state().cuts.insert((from, to));
+    }
+
+    /// Delays each packet to or from a node.
+    pub(crate) fn set_distance(&self, node: IpAddr, delay_ms: u64) {
+        self.state().distances_ms.insert(node, delay_ms);
     }
 
     pub(crate) fn set_quality(&self, quality: Quality) {
@@ -91,6 +99,7 @@ impl Network {
     /// Ends all faults.
     pub(crate) fn heal(&self) {
         self.state().cuts.clear();
+        self.state().distances_ms.clear();
         self.set_quality(Quality::GOOD);
     }
 
@@ -156,9 +165,10 @@ impl Network {
 
     /// Returns `None` for a packet that is lost.
     fn draw_delay(&self, from: IpAddr, to: IpAddr) -> Option<Duration> {
-        let State { rng, quality, cuts, .. } = &mut *self.state();
+        let State { rng, quality, cuts, distances_ms, .. } = &mut *self.state();
+        let distance_ms: u64 = [from, to].iter().filter_map(|node| distances_ms.get(node)).sum();
         let arrives = !cuts.contains(&(from, to)) && !rng.random_bool(quality.loss);
-        arrives.then(|| Duration::from_millis(rng.random_range(0..=quality.delay_ms_max)))
+        arrives.then(|| Duration::from_millis(distance_ms.saturating_add(rng.random_range(0..=quality.delay_ms_max))))
     }
 
     fn draw_reset(&self) -> bool {

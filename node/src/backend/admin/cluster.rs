@@ -57,6 +57,7 @@ impl ClusterAdmin for ClusterBackend {
         let (meta, mut nodes) = (self.cluster.meta(), self.cluster.nodes().await);
         let now_ms = crate::moment::now_ms().unsigned_abs();
         let maintenance = |id: u64| meta.maintenance.get(&id).copied().filter(|_| meta.in_maintenance(id, now_ms));
+        let slow = self.cluster.slow_nodes();
         let holds = |id: u64| meta.holds_data(id);
         let share = |MemoryShare { name, used_bytes, max_bytes }| AdminMemoryShare { name, used_bytes, max_bytes };
         nodes.sort_by(|a, b| a.record.name.cmp(&b.record.name));
@@ -85,6 +86,7 @@ impl ClusterAdmin for ClusterBackend {
                     disk_used_bytes: status.disk_used_bytes,
                     disk_free_bytes: status.disk_free_bytes,
                     disk_full: status.disk_full,
+                    slow: slow.get(&n.record.id).map(|cause| cause.as_str().to_owned()),
                 }
             })
             .collect()

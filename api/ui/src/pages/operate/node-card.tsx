@@ -29,6 +29,7 @@ function stateOf(node: ClusterNode, shards: Shard[]): [string, Tone] {
   if (node.disk_full) return ['disk full', 'bad'];
   if (node.draining) return ['draining', 'warn'];
   if (node.maintenance_until_unix_ms !== null) return ['maintenance', 'warn'];
+  if (node.ready && node.slow) return [`slow ${node.slow}`, 'warn'];
   return node.ready ? ['ready', 'good'] : ['not ready', 'warn'];
 }
 

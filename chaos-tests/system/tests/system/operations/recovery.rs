@@ -75,6 +75,9 @@ fn alerts_fire_for_trouble_but_not_for_a_drained_node() {
         (r#"trine_store_new_blocks_total{instance="healed", origin="late"}"#, "0+1x140"),
         (r#"trine_shard_at_risk{shard="1"}"#, "0x140"),
         (r#"trine_shard_at_risk{shard="2"}"#, "1x140"),
+        (r#"trine_cluster_slow_node{instance="other", node_name="n5", cause="disk"}"#, "1x140"),
+        (r#"trine_cluster_slow_node{instance="healed", node_name="n5", cause="disk"}"#, "1x140"),
+        (r#"trine_cluster_slow_node{instance="other", node_name="n6", cause="cpu"}"#, "1x120"),
         ("trine_backup_damaged_files", "2x140"),
         ("trine_backup_archive_failed", "1x140"),
         // The clock of the test begins at 0, so these are 5 and 20 days.
@@ -89,6 +92,7 @@ fn alerts_fire_for_trouble_but_not_for_a_drained_node() {
         r#"{alertname="TrineSizeLimitWaits"}"#,
         r#"{alertname="TrineBlockRefused", instance="other"}"#,
         r#"{alertname="TrineShardAtRisk", shard="2"}"#,
+        r#"{alertname="TrineNodeSlow", cause="disk"}"#,
         r#"{alertname="TrineBackupDamaged"}"#,
         r#"{alertname="TrineBackupArchiveFailed"}"#,
         r#"{alertname="TrineCertificateExpiresSoon"}"#,
@@ -101,7 +105,7 @@ fn alerts_fire_for_trouble_but_not_for_a_drained_node() {
             "interval": "1m",
             "input_series": series.map(|(series, values)| json!({"series": series, "values": values})),
             "promql_expr_test": [{
-                "expr": r#"sum by (alertname, instance, shard, token) (ALERTS{alertstate="firing"})"#,
+                "expr": r#"sum by (alertname, cause, instance, shard, token) (ALERTS{alertstate="firing"})"#,
                 "eval_time": "140m",
                 "exp_samples": firing.map(|labels| json!({"labels": labels, "value": 1})),
             }],
