@@ -22,6 +22,10 @@ pub struct ApiConfig {
     pub deltas_bytes_max: usize,
     /// Memory for the tables of usage of all tenants.
     pub usage_bytes_max: usize,
+    /// Memory for the backlogs of all tails.
+    pub tails_bytes_max: usize,
+    /// Memory beyond that, for the tails of small tenants.
+    pub tails_reserve_bytes: usize,
     /// Largest compressed remote write body.
     pub remote_write_bytes_max: usize,
     /// Largest decoded remote write body.
@@ -98,6 +102,8 @@ impl Default for ApiConfig {
             inflight_bytes_max: 512 * MIB,
             series_cache_bytes: 16 * MIB,
             usage_bytes_max: 32 * MIB,
+            tails_bytes_max: 64 * MIB,
+            tails_reserve_bytes: 16 * MIB,
             deltas_bytes_max: 512 * MIB,
             remote_write_bytes_max: 32 * MIB,
             remote_write_decoded_bytes_max: 32 * MIB,

@@ -91,7 +91,7 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
         limits,
         guard,
     };
-    let listed = call.api.running().enter(&call.tenant, "explain", &format!("{kind}={text}"));
+    let listed = call.list("explain", &format!("{kind}={text}"));
     let (mut explanation, mut completeness) = listed.run(explain::explain(&scatter, ctx, &request)).await?;
     guard
         .dropped

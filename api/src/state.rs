@@ -4,7 +4,8 @@ pub(crate) mod last_refusals;
 pub(crate) mod latest;
 pub(crate) mod notes;
 pub(crate) mod notifications;
-mod running;
+pub(crate) mod places;
+pub(crate) mod running;
 pub(crate) mod slow;
 pub(crate) mod stopping;
 pub(crate) mod tails;
@@ -16,7 +17,9 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc;
 use trine_protocol::admin::AdminLedgerRow;
+use trine_query::memory::Account;
 use trine_query::scatter::QueryContext;
+use trine_store::fair::{Limit, Report};
 use trine_store::model::{Signal, Slot};
 use trine_store::shard::PartOutcome;
 
@@ -25,8 +28,9 @@ use self::last_refusals::LastRefusals;
 use self::latest::Latest;
 use self::notes::Notes;
 use self::notifications::Notifications;
-use self::running::RunningQueries;
-use self::tails::Places;
+use self::places::Places;
+use self::running::{Listed, RunningQueries};
+use self::tails::Tails;
 use self::tenant_config::LimitedConfigs;
 use crate::backend::{
     Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, SavingsRules, ShardPart, Usage, Views,
@@ -40,6 +44,9 @@ use crate::decode::series_cache::SeriesCache;
 use crate::decode::snappy::Buffers;
 use crate::error::{ApiError, failures};
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
+
+/// Remote reads that are answered at a time, as in Prometheus. Others wait.
+const REMOTE_READS: Limit = Limit { capacity: 10, reserve: 10 };
 
 /// Nanoseconds since the Unix epoch.
 pub type Clock = fn() -> i64;
@@ -71,7 +78,8 @@ struct Inner {
     audit: Audit,
     growths: Growths,
     configs: LimitedConfigs,
-    tails: Places,
+    tails: Tails,
+    remote_reads: Places,
     running: RunningQueries,
     notes: Notes,
     last_refusals: LastRefusals,
@@ -91,6 +99,8 @@ impl Api {
         let series_cache = SeriesCache::new(config.series_cache_bytes);
         let notes = Notes::new(config.usage_bytes_max);
         let deltas = Deltas::new(config.deltas_bytes_max);
+        let tails =
+            Tails::new(Limit { capacity: config.tails_bytes_max as u64, reserve: config.tails_reserve_bytes as u64 });
         Self(Arc::new(Inner {
             backend,
             config,
@@ -108,7 +118,8 @@ impl Api {
             audit: Audit::default(),
             growths: Growths::default(),
             configs: LimitedConfigs::default(),
-            tails: Places::default(),
+            tails,
+            remote_reads: Places::new("remote reads", REMOTE_READS),
             running: RunningQueries::default(),
             notes,
             last_refusals: LastRefusals::default(),
@@ -247,8 +258,21 @@ impl Api {
         &self.0.configs
     }
 
-    pub(crate) fn tails(&self) -> &Places {
+    pub(crate) fn tails(&self) -> &Tails {
         &self.0.tails
+    }
+
+    pub(crate) fn remote_reads(&self) -> &Places {
+        &self.0.remote_reads
+    }
+
+    /// The pools of the surfaces on this node, by name. The refusals of `tail_memory` are dropped lines.
+    pub fn pools(&self) -> [(&'static str, Report); 3] {
+        [
+            ("tails", self.0.tails.places.pool.report()),
+            ("tail_memory", self.0.tails.memory.report()),
+            ("remote_read", self.0.remote_reads.pool.report()),
+        ]
     }
 
     /// Sums of the ledger by tenant and signal. They are some seconds old while a node is slow to answer.
@@ -337,14 +361,34 @@ impl Api {
         self.registry().count_tenant(tenant, TenantCount { samples, ..TenantCount::default() });
     }
 
+    /// Lists a query, and opens its account.
+    pub(crate) fn list(&self, tenant: &Arc<str>, language: &'static str, text: &str) -> Listed {
+        self.running().enter(tenant, language, text, self.account(tenant))
+    }
+
+    fn account(&self, tenant: &Arc<str>) -> Account {
+        match self.limits_of(tenant).metrics_query_bytes {
+            0 => self.read().query_memory().account_for(tenant),
+            bytes_max => self.read().query_memory().account_for_within(tenant, bytes_max),
+        }
+    }
+
     /// Context of a query that may run for `timeout_ms` or the server's limit, whichever is less.
     pub(crate) fn query_context(&self, tenant: &Arc<str>, timeout_ms: Option<i64>, strict: bool) -> QueryContext {
+        self.listed_context(None, tenant, timeout_ms, strict)
+    }
+
+    /// The same with the account of the request, if that is listed.
+    pub(crate) fn listed_context(
+        &self,
+        listed: Option<&Listed>,
+        tenant: &Arc<str>,
+        timeout_ms: Option<i64>,
+        strict: bool,
+    ) -> QueryContext {
+        let memory = listed.map_or_else(|| self.account(tenant), |listed| listed.memory().clone());
         let wanted = timeout_ms.map(|ms| std::time::Duration::from_millis(u64::try_from(ms).unwrap_or(0)));
         let deadline = Instant::now() + self.config().query_timeout(wanted);
-        let memory = match self.limits_of(tenant).metrics_query_bytes {
-            0 => self.read().query_memory().account(),
-            bytes_max => self.read().query_memory().account_within(bytes_max),
-        };
         QueryContext {
             tenant: Arc::clone(tenant),
             deadline,

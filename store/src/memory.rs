@@ -4,15 +4,15 @@
 //! dropped. The numbers are estimates of what the allocator gives out, never less than the payload.
 mod lease;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 
 use self::lease::Lease;
 use crate::fair::{Limit, Pool, Report};
 
 /// Work for no tenant shares a pool under this name, which no tenant can have.
-const BACKGROUND: &str = "<background>";
+static BACKGROUND: LazyLock<Arc<str>> = LazyLock::new(|| "<background>".into());
 
 /// A charge that grows takes this many bytes at a time from the accounts, so that small steps cost no atomics.
 const STEP_BYTES: u64 = 4 << 10;
@@ -27,6 +27,7 @@ struct Node {
     query_bytes_max: u64,
     held: AtomicU64,
     refused: AtomicU64,
+    peaks: AtomicU64,
     /// Decides in place of `bytes_max` if tenants share the memory.
     pool: Option<Pool>,
     is_for_rules: bool,
@@ -44,6 +45,13 @@ struct Query {
     /// Whether the bound is that of the query's tenant.
     is_of_tenant: bool,
     lease: Option<Lease>,
+    peak: AtomicU64,
+}
+
+impl Drop for Query {
+    fn drop(&mut self) {
+        self.node.0.peaks.fetch_add(*self.peak.get_mut(), Ordering::Relaxed);
+    }
 }
 
 /// An account is full. Nothing was charged.
@@ -79,7 +87,7 @@ fn mebibytes(bytes: u64) -> String {
 impl Node {
     fn new(bytes_max: u64, query_bytes_max: u64) -> Self {
         let (held, refused) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { bytes_max, query_bytes_max, held, refused, pool: None, is_for_rules: false }
+        Self { bytes_max, query_bytes_max, held, refused, peaks: AtomicU64::new(0), pool: None, is_for_rules: false }
     }
 }
 
@@ -112,7 +120,7 @@ impl QueryMemory {
 
     /// The same for a query that may hold less than others.
     pub fn account_within(&self, bytes_max: u64) -> Account {
-        self.open(self.0.pool.as_ref().map(|pool| Lease::new(pool.claim(&BACKGROUND.into()))), bytes_max)
+        self.account_for_within(&BACKGROUND, bytes_max)
     }
 
     /// The account of a tenant's query.
@@ -133,7 +141,14 @@ impl QueryMemory {
     fn open(&self, lease: Option<Lease>, bytes_max: u64) -> Account {
         let is_of_tenant = bytes_max < self.0.query_bytes_max;
         let bytes_max = bytes_max.min(self.0.query_bytes_max);
-        Account(Arc::new(Query { node: self.clone(), held: AtomicU64::new(0), bytes_max, is_of_tenant, lease }))
+        Account(Arc::new(Query {
+            node: self.clone(),
+            held: AtomicU64::new(0),
+            bytes_max,
+            is_of_tenant,
+            lease,
+            peak: AtomicU64::new(0),
+        }))
     }
 
     /// Bytes that all queries hold now.
@@ -144,6 +159,11 @@ impl QueryMemory {
     /// Bytes that all queries together may hold.
     pub fn bytes_max(&self) -> u64 {
         self.0.bytes_max
+    }
+
+    /// The sum of the peaks of all queries that have ended.
+    pub fn peaks_bytes(&self) -> u64 {
+        self.0.peaks.load(Ordering::Relaxed)
     }
 
     /// Charges refused so far, by either account.
@@ -188,6 +208,16 @@ impl Account {
     /// The account of all queries of the node.
     pub fn node(&self) -> &QueryMemory {
         &self.0.node
+    }
+
+    /// The tenant that the account counts for. Memory that is not shared knows no tenants.
+    pub fn tenant(&self) -> &Arc<str> {
+        self.0.lease.as_ref().map_or(&*BACKGROUND, |lease| lease.claim.tenant())
+    }
+
+    /// Fails if the query must yield.
+    pub fn check_yield(&self) -> Result<(), Exceeded> {
+        if self.must_yield() { Err(self.refusal()) } else { Ok(()) }
     }
 
     /// Whether the query is that of a rule.
@@ -241,6 +271,7 @@ impl Account {
             self.shrink(bytes);
             self.refusal()
         } else {
+            self.0.peak.fetch_max(self.held_bytes(), Ordering::Relaxed);
             return Ok(());
         };
         node.refused.fetch_add(1, Ordering::Relaxed);

@@ -1,11 +1,10 @@
 //! `GET /loki/api/v1/tail`: the lines of a log query over a WebSocket, as they arrive.
 //!
-//! The node asks all shards in rounds and puts their lines into a [`Backlog`]. The client takes them at its own pace.
-mod backlog;
+//! The node asks all shards in rounds and puts their lines into a backlog. The client takes them at its own pace.
 mod frame;
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{SplitSink, SplitStream};
@@ -18,16 +17,18 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use trine_query::fragment::Language;
 use trine_query::logql::{Arrival, Tail};
 
-use self::backlog::Backlog;
 use super::params;
 use crate::access;
 use crate::credentials::CertifiedNames;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome, scatter_of};
+use crate::request::connection::Connection;
 use crate::request::query_limits;
 use crate::request::websocket::{self, Handshake, WebSocket};
 use crate::state::Api;
+use crate::state::running::Listed;
 use crate::state::stopping::Stopping;
+use crate::state::tails::{BacklogHandle, SOCKET_BYTES};
 
 /// Time between two rounds.
 const ROUND: Duration = Duration::from_millis(25);
@@ -63,11 +64,16 @@ async fn accept(mut call: Call, form: frame::Form) -> Outcome {
     query_limits::check_query(&call, &query, &trine_query::logql::parse(&query)?)?;
     let ctx = query_limits::context(&call)?;
     let handshake = Handshake::of(&call.headers, &mut call.extensions)?;
-    let place = call.api.tails().take(&call.tenant)?;
+    let (place, backlog) = call.api.tails().open(&call.tenant, delay_ns)?;
+    let listed = call.list("tail", &query);
+    listed.hold(place);
     call.note(Language::LogQl, &query);
     let (tail, history) = Tail::begin(&call.scatter(), &ctx, &query, (start_ns, limit)).await?;
-    let mut backlog = Backlog::new(delay_ns);
     backlog.add(history, now_ns);
+    let connection = call.extensions.remove::<Connection>();
+    if let Some(Err(error)) = connection.as_ref().map(|connection| connection.limit_send_buffer(SOCKET_BYTES)) {
+        tracing::warn!(%error, "the send buffer of a tail keeps the size that the system gives it");
+    }
     let stopping = call.extensions.remove::<Stopping>();
     let follower = Follower {
         form: if form == frame::Form::Streams && params::categorize(&call) { frame::Form::Categorized } else { form },
@@ -75,12 +81,13 @@ async fn accept(mut call: Call, form: frame::Form) -> Outcome {
         headers: call.headers,
         api: call.api,
         tenant: call.tenant,
-        backlog: Mutex::new(backlog),
+        backlog,
+        listed,
+        connection,
         news: Notify::new(),
     };
     let (response, socket) = handshake.accept();
     tokio::spawn(async move {
-        let _place = place;
         if let Some(socket) = socket.await {
             follower.run(tail, socket, stopping).await;
         }
@@ -104,7 +111,9 @@ struct Follower {
     headers: HeaderMap,
     certified: Option<CertifiedNames>,
     form: frame::Form,
-    backlog: Mutex<Backlog>,
+    backlog: BacklogHandle,
+    listed: Listed,
+    connection: Option<Connection>,
     /// Wakes the sender after each round.
     news: Notify,
 }
@@ -122,6 +131,7 @@ impl Follower {
             Err(error) = self.follow(&mut tail) => Some(error.to_string()),
             reason = self.send(&mut sink) => reason,
             Err(error) = self.watch_access() => Some(error.to_string()),
+            error = self.listed.ended() => Some(error.to_string()),
             () = sleep(DURATION_MAX) => Some("reached tail max duration limit".to_owned()),
             () = closed(source) => None,
             // Grafana connects again only if the connection ends without a reason.
@@ -134,12 +144,12 @@ impl Follower {
             }
             sink.close().await
         };
-        // The client may be gone.
-        drop(timeout(PING, last).await);
-    }
-
-    fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        // The kernel would keep the unsent bytes for a client that reads nothing.
+        if timeout(PING, last).await.is_err()
+            && let Some(connection) = &self.connection
+        {
+            connection.activity().break_off();
+        }
     }
 
     async fn follow(&self, tail: &mut Tail) -> Result<Infallible, trine_query::Error> {
@@ -150,8 +160,8 @@ impl Follower {
             rounds.tick().await;
             let ctx = self.api.query_context(&self.tenant, Some(round_ms), false);
             let take = |arrival| match arrival {
-                Arrival::Lines(lines) => self.backlog().add(lines, self.api.now_ns()),
-                Arrival::Gap => self.backlog().name_dropped(selected.clone(), self.api.now_ns()),
+                Arrival::Lines(lines) => self.backlog.add(lines, self.api.now_ns()),
+                Arrival::Gap => self.backlog.name_dropped(selected.clone(), self.api.now_ns()),
             };
             match tail.round(&scatter_of(&self.api, &self.tenant), &ctx, take).await {
                 Err(trine_query::Error::Timeout) if round_ms < ROUND_MS_MAX => round_ms *= 2,
@@ -167,7 +177,7 @@ impl Follower {
         let mut pings = interval(PING);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let due = self.backlog().take_due(self.api.now_ns());
+            let due = self.backlog.take_due(self.api.now_ns());
             let message = match due {
                 Some(due) => Message::text(frame::text(&due, self.form)),
                 None => tokio::select! {
@@ -176,7 +186,8 @@ impl Follower {
                 },
             };
             match timeout(UNREAD_MAX, sink.send(message)).await {
-                Ok(Ok(())) => {}
+                // A long backlog must not keep the thread from other requests.
+                Ok(Ok(())) => tokio::task::yield_now().await,
                 Ok(Err(_)) => return None,
                 Err(_) => return Some(format!("the client has read nothing for {} s", UNREAD_MAX.as_secs())),
             }

@@ -53,7 +53,7 @@ impl Tool {
             return (self.run)(&arguments).await;
         };
         let text = arguments.values.get_any(&["query", "filter-query", "selector"]).unwrap_or(self.name);
-        call.api.running().enter(&call.tenant, language, text).run((self.run)(&arguments)).await
+        call.list(language, text).run((self.run)(&arguments)).await
     }
 }
 

@@ -4,9 +4,6 @@ pub(crate) mod request;
 mod samples;
 mod stream;
 
-use std::sync::LazyLock;
-
-use tokio::sync::Semaphore;
 use trine_query::fragment::Language;
 use trine_query::promql::{self, Found};
 use trine_query::scatter::QueryContext;
@@ -18,21 +15,23 @@ use self::request::{ReadQuery, ReadRequest, ResponseType};
 use crate::decode::snappy;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome, decode_off_thread};
+use crate::state::running::Listed;
 
 /// Samples that one request may read, as Prometheus has it.
 const SAMPLES_MAX: u64 = 50_000_000;
-/// Requests that are answered at a time; others wait.
-const REQUESTS_MAX: usize = 10;
 const KINDS: [SampleKind; 3] = [SampleKind::Float, SampleKind::IntHistogram, SampleKind::FloatHistogram];
 /// The same with the start timestamps of floats, which only a plain sample has a field for.
 const KINDS_WITH_STARTS: [SampleKind; 4] =
     [SampleKind::Float, SampleKind::IntHistogram, SampleKind::FloatHistogram, SampleKind::StartTimestamp];
 
-static GATE: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(REQUESTS_MAX));
-
 /// `POST /api/v1/read`.
 pub(super) async fn read(call: Call) -> Outcome {
-    let slot = GATE.acquire().await.map_err(|e| ApiError::Internal(format!("remote read gate: {e}")))?;
+    let listed = call.list("remote_read", "(waits for a place)");
+    listed.run(answer(&call, &listed)).await
+}
+
+async fn answer(call: &Call, listed: &Listed) -> Outcome {
+    listed.hold(call.api.remote_reads().take(&call.tenant).await);
     let (body, bytes_max) = (call.body.clone(), call.api.config().form_bytes_max);
     let mut held = call.api.budget().take(0)?;
     let request = decode_off_thread(body.len(), move || {
@@ -47,11 +46,12 @@ pub(super) async fn read(call: Call) -> Outcome {
     let kinds: &[SampleKind] = if has_starts { &KINDS_WITH_STARTS } else { &KINDS };
     let mut results = Vec::with_capacity(request.queries.len());
     for query in &request.queries {
-        results.push(find(&call, &ctx, query, kinds, &external).await?);
+        listed.describe("remote_read", &selector_text(&query.matchers));
+        results.push(find(call, &ctx, query, kinds, &external).await?);
     }
     match response_type {
         ResponseType::Samples => samples::respond(&ctx, results, external).await,
-        ResponseType::StreamedChunks => stream::respond(&ctx, results, external, slot),
+        ResponseType::StreamedChunks => stream::respond(&ctx, results, external),
     }
 }
 

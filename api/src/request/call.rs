@@ -20,6 +20,7 @@ use crate::credentials::Holder;
 use crate::decode::body;
 use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
+use crate::request::answer;
 use crate::request::completeness::is_strict;
 use crate::request::connection::Connection;
 use crate::request::inner_queries::InnerQueries;
@@ -28,6 +29,7 @@ use crate::request::params::Params;
 use crate::request::reply;
 use crate::request::tenant::tenants_of;
 use crate::state::Api;
+use crate::state::running::Listed;
 use crate::text::json_body;
 
 /// Requests with this parameter, which VictoriaMetrics has, too, get no answer that is kept from before.
@@ -107,7 +109,30 @@ impl Call {
         let strict = is_strict(&self.headers);
         let no_cache = matches!(self.params.get(NO_CACHE), Some("1" | "true"));
         let count_steps = self.params.get(STATS).is_some_and(|value| !value.is_empty());
-        QueryContext { no_cache, count_steps, ..self.api.query_context(&self.tenant, timeout_ms, strict) }
+        QueryContext {
+            no_cache,
+            count_steps,
+            ..self.api.listed_context(self.extensions.get(), &self.tenant, timeout_ms, strict)
+        }
+    }
+
+    /// Lists the request under these words. A request that is listed already keeps its entry and its account.
+    pub(crate) fn list(&self, language: &'static str, text: &str) -> Listed {
+        let Some(listed) = self.extensions.get::<Listed>() else { return self.api.list(&self.tenant, language, text) };
+        listed.describe(language, text);
+        listed.clone()
+    }
+
+    /// Lists the request by its query text, or else by its operation. All its contexts then share one account.
+    fn enter(&mut self, family: Family, operation: &str) -> (Listed, Option<Connection>) {
+        let language = match family {
+            Family::Loki => "logql",
+            Family::Tempo => "traceql",
+            _ => "promql",
+        };
+        let listed = self.list(language, self.params.get_any(&["query", "q", "match[]", "tags"]).unwrap_or(operation));
+        self.extensions.insert(listed.clone());
+        (listed, self.extensions.get().cloned())
     }
 }
 
@@ -230,16 +255,13 @@ fn query_on(
             let connection = ends.connection(&request);
             let outcome = async {
                 let path = path.map_err(|e| ApiError::BadRequest(e.body_text()))?;
-                let call = accept_query(&api, &path, request, operation).await?;
-                let text =
-                    call.params.get_any(&["query", "q", "match[]", "tags"]).filter(|_| ends == Ends::WithItsClient);
-                let Some(text) = text else { return handler(call).await };
-                let language = match family {
-                    Family::Loki => "logql",
-                    Family::Tempo => "traceql",
-                    _ => "promql",
-                };
-                api.running().enter(&call.tenant, language, text).run(handler(call)).await
+                let mut call = accept_query(&api, &path, request, operation).await?;
+                if ends == Ends::ByItself {
+                    return handler(call).await;
+                }
+                let (listed, client) = call.enter(family, operation);
+                let response = listed.run(handler(call)).await?;
+                answer::send(listed, client, response)
             };
             finish(&api, family, operation, started, while_connected(connection, outcome).await)
         }
@@ -256,7 +278,7 @@ pub(crate) fn ingest(
     body_on(Ends::ByItself, family_of, operation, bytes_max, handler.into_handler())
 }
 
-/// A route of a query that is a body: POST only.
+/// A route of a query that is a body: POST only. The handler reads the text, so it calls [`Call::list`] and [`Listed::run`].
 pub(crate) fn query_body(
     family: fn(&HeaderMap) -> Family,
     operation: &'static str,
@@ -280,7 +302,7 @@ fn body_on(
             let family = family_of(request.headers());
             let connection = ends.connection(&request);
             let outcome = async {
-                let call = accept_body(&api, &path, request, bytes_max(api.config()), operation).await?;
+                let mut call = accept_body(&api, &path, request, bytes_max(api.config()), operation).await?;
                 let advice = match body::missing_header(&call.headers, &call.body) {
                     // JSON is YAML, too.
                     _ if family == Family::Ruler => None,
@@ -288,7 +310,8 @@ fn body_on(
                     advice => advice,
                 };
                 let tenant = Arc::clone(&call.tenant);
-                handler(call).await.map_err(|error| {
+                let listed = (ends == Ends::WithItsClient).then(|| call.enter(family, operation));
+                let response = handler(call).await.map_err(|error| {
                     let error = advice.map_or(error.clone(), |advice| error.with_advice(advice));
                     if !matches!(family, Family::Admin | Family::Ruler)
                         && matches!(
@@ -299,7 +322,11 @@ fn body_on(
                         api.tell_refused(&tenant, operation, &error);
                     }
                     error
-                })
+                })?;
+                match listed {
+                    Some((listed, client)) => answer::send(listed, client, response),
+                    None => Ok(response),
+                }
             };
             let outcome = while_connected(connection, outcome).await;
             let is_over_limit = match &outcome {

@@ -2,6 +2,7 @@
 //!
 //! hyper tells of an end by dropping the request, or, so that who closes only its side gets its answer, not at all. Writes need
 //! the answer; a query that nobody may be waiting for is ended, as Go's server and so Prometheus does.
+mod activity;
 mod head;
 mod hpack;
 pub(crate) mod http2;
@@ -10,6 +11,7 @@ mod progress;
 
 use std::io;
 use std::net::IpAddr;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -17,12 +19,13 @@ use std::time::Duration;
 
 use bytes::BufMut;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 use tokio::time::Sleep;
 use tokio_rustls::server::TlsStream;
 
+pub(crate) use self::activity::{Activity, Busy};
 use self::head::Head;
 use self::http2::Frames;
 use self::progress::Phase;
@@ -50,12 +53,30 @@ const LOOK_AGAIN: Duration = Duration::from_millis(100);
 pub(crate) struct Connection {
     read: Arc<OwnedReadHalf>,
     peer: Option<IpAddr>,
+    progress: Progress,
+    activity: Arc<Activity>,
 }
 
 impl Connection {
     /// Address of the client.
     pub(crate) fn peer(&self) -> Option<IpAddr> {
         self.peer
+    }
+
+    pub(crate) fn is_http2(&self) -> bool {
+        self.progress.is_http2()
+    }
+
+    pub(crate) fn activity(&self) -> &Arc<Activity> {
+        &self.activity
+    }
+
+    /// Bounds the bytes that the kernel keeps for the client. By default they grow to megabytes.
+    pub(crate) fn limit_send_buffer(&self, bytes: usize) -> io::Result<()> {
+        let stream: &TcpStream = (*self.read).as_ref();
+        // tokio has this option only on a `TcpSocket`. Linux doubles the value.
+        let socket = TcpSocket::from_std_stream(stream.as_fd().try_clone_to_owned()?.into());
+        socket.set_send_buffer_size((bytes / 2) as u32)
     }
 
     /// Returns once the client has closed the connection, or its side of it.
@@ -72,13 +93,33 @@ impl Connection {
 #[derive(Debug)]
 pub(crate) struct Socket {
     read: Arc<OwnedReadHalf>,
-    write: OwnedWriteHalf,
+    /// Only the drop takes it.
+    write: Option<OwnedWriteHalf>,
+    activity: Arc<Activity>,
+}
+
+impl Drop for Socket {
+    /// Resets a connection that was broken off. That frees the kernel's buffer. After an orderly close, a client of
+    /// HTTP/1.0 would take a cut answer for a whole one.
+    fn drop(&mut self) {
+        let stream: &TcpStream = (*self.read).as_ref();
+        if self.activity.is_broken()
+            && stream.set_zero_linger().is_ok()
+            && let Some(write) = self.write.take()
+        {
+            write.forget();
+        }
+    }
 }
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream) -> Self {
         let (read, write) = stream.into_split();
-        Self { read: Arc::new(read), write }
+        Self { read: Arc::new(read), write: Some(write), activity: Arc::new(Activity::new()) }
+    }
+
+    fn writer(&mut self) -> io::Result<Pin<&mut OwnedWriteHalf>> {
+        self.write.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
     fn poll_into(&self, cx: &mut Context<'_>, buf: &mut impl BufMut) -> Poll<io::Result<usize>> {
@@ -101,7 +142,7 @@ impl AsyncRead for Socket {
 
 impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.write).poll_write(cx, buf)
+        self.writer()?.poll_write(cx, buf)
     }
 
     fn poll_write_vectored(
@@ -109,19 +150,19 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.write).poll_write_vectored(cx, bufs)
+        self.writer()?.poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.write.is_write_vectored()
+        self.write.as_ref().is_some_and(AsyncWrite::is_write_vectored)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.write).poll_flush(cx)
+        self.writer()?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.write).poll_shutdown(cx)
+        self.writer()?.poll_shutdown(cx)
     }
 }
 
@@ -202,7 +243,7 @@ impl Watched {
     pub(crate) fn connection(&self) -> Connection {
         let read = self.wire.socket().read.clone();
         let peer = read.peer_addr().ok().map(|address| address.ip().to_canonical());
-        Connection { read, peer }
+        Connection { read, peer, progress: self.progress(), activity: self.wire.socket().activity.clone() }
     }
 
     /// Place of the connection within its requests; the service keeps it up to date.

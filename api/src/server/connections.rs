@@ -4,8 +4,15 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
+use crate::request::connection::Activity;
+
 /// Interval between warnings about missing room.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
+
+/// While all connections are in use, those without work for this time end.
+const IDLE_MAX: Duration = Duration::from_secs(2);
+/// Interval between two calls to idle connections to end.
+const CROWDED_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Least age at which a connection ends. Some live up to twice as long.
 const AGE_MIN: Duration = Duration::from_secs(300);
@@ -15,6 +22,8 @@ const AGE_MIN: Duration = Duration::from_secs(300);
 pub struct Connections {
     free: Arc<Semaphore>,
     count_max: usize,
+    /// Changes again and again while a listener waits for room.
+    crowded: watch::Sender<()>,
     warned: Arc<Mutex<Option<Instant>>>,
     /// Least age at which a connection ends.
     age_min: Duration,
@@ -32,6 +41,7 @@ impl Connections {
         Self {
             free: Arc::new(Semaphore::new(count_max)),
             count_max,
+            crowded: watch::Sender::new(()),
             warned: Arc::default(),
             age_min: AGE_MIN,
             ending: None,
@@ -70,7 +80,19 @@ impl Connections {
             return Some(slot);
         }
         self.warn();
-        Arc::clone(&self.free).acquire_owned().await.ok()
+        let mut free = std::pin::pin!(Arc::clone(&self.free).acquire_owned());
+        loop {
+            self.crowded.send_replace(());
+            if let Ok(slot) = tokio::time::timeout(CROWDED_INTERVAL, &mut free).await {
+                return slot.ok();
+            }
+        }
+    }
+
+    /// Returns once a listener needs the room of this connection, and its client is idle or stalled.
+    pub(super) async fn displaces(&self, activity: &Activity) {
+        let mut crowded = self.crowded.subscribe();
+        while crowded.changed().await.is_ok() && activity.idle_time() < IDLE_MAX {}
     }
 
     fn warn(&self) {
@@ -80,7 +102,7 @@ impl Connections {
             let connections = self.count_max;
             tracing::warn!(
                 connections,
-                "all client connections are in use, new ones wait; raise the limit of open files"
+                "all client connections are in use, new ones wait and idle ones end; raise the limit of open files"
             );
         }
     }

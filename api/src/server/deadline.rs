@@ -1,6 +1,7 @@
 //! The last deadline of every request. Writes, queries and commands have shorter ones, whose errors name the cause.
 //!
-//! It covers the time until the answer begins, so it ends no stream. A request that panics also gets its answer here.
+//! It covers the time until the answer begins, so it ends no stream: [`crate::request::answer`] watches those.
+//! A request that panics also gets its answer here.
 use std::time::Duration;
 
 use axum::body::HttpBody;

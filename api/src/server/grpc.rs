@@ -4,6 +4,10 @@ use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 
+use crate::error::ApiError;
+use crate::request::answer;
+use crate::request::connection::Connection;
+use crate::request::tenant::tenants_of;
 use crate::state::Api;
 
 /// Bytes reserved for a query before its message is read, which a generated service does.
@@ -12,13 +16,23 @@ const RESERVE_BYTES: usize = 1 << 20;
 /// All services.
 pub(crate) fn routes(api: &Api) -> Router {
     // Exports are charged as they arrive.
-    let queries = crate::tempo::services(Router::new(), api).layer(from_fn_with_state(api.clone(), reserve));
+    let queries = crate::tempo::services(Router::new(), api).layer(from_fn_with_state(api.clone(), around_query));
     crate::otlp::services(queries, api).merge(crate::loki::services(api))
 }
 
-async fn reserve(State(api): State<Api>, request: Request, next: Next) -> Response {
-    match api.budget().take(RESERVE_BYTES) {
-        Ok(_held) => next.run(request).await,
-        Err(error) => error.to_grpc().into_http(),
-    }
+async fn around_query(State(api): State<Api>, request: Request, next: Next) -> Response {
+    run_listed(&api, request, next).await.unwrap_or_else(|error| error.to_grpc().into_http())
+}
+
+async fn run_listed(api: &Api, mut request: Request, next: Next) -> Result<Response, ApiError> {
+    let _held = api.budget().take(RESERVE_BYTES)?;
+    let Ok(tenant) = tenants_of(request.headers(), api.config().require_tenant, "tempo_search") else {
+        // The service refuses and counts the request.
+        return Ok(next.run(request).await);
+    };
+    let listed = api.list(&tenant, "traceql", request.uri().path());
+    let connection = request.extensions().get::<Connection>().cloned();
+    request.extensions_mut().insert(listed.clone());
+    let response = listed.run(async { Ok::<_, ApiError>(next.run(request).await) }).await?;
+    answer::send(listed, connection, response)
 }

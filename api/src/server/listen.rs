@@ -20,7 +20,7 @@ use tower::ServiceExt;
 use super::connections::{Connections, Slot};
 use super::tls::Tls;
 use crate::request::connection::http2::HEADERS_BYTES_MAX;
-use crate::request::connection::{Socket, Watched, Wire, long_query};
+use crate::request::connection::{Activity, Socket, Watched, Wire, long_query};
 use crate::state::stopping::Stopping;
 
 /// Longest pause between two requests of a connection. Agents that send every minute keep theirs. A request head that has
@@ -38,6 +38,8 @@ const HTTP2_CONNECTION_WINDOW: u32 = 4 << 20;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Longest wait for open requests at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time in which an idle connection may end in good order, once another client needs its room.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves `router` on `listener` until `shutdown` resolves; then refuses new connections, ends streams without an end,
 /// finishes open requests, and returns. `connections` is shared by all listeners; beyond it, clients wait in the listen queue.
@@ -156,7 +158,7 @@ async fn run_connection(
     let watched = Watched::new(wire);
     let (connection, progress) = (watched.connection(), watched.progress());
     let (seen, mut stops) = (progress.clone(), stopping.clone());
-    let end_time = end.time;
+    let (end_time, connections, activity) = (end.time, end.connections.clone(), connection.activity().clone());
     let service = tower::service_fn(move |request: Request<Incoming>| {
         let mut request = progress.request(request);
         request.extensions_mut().insert(connection.clone());
@@ -169,7 +171,9 @@ async fn run_connection(
         }
         let refused = long_query::restore(&mut request);
         let (router, progress, end) = (router.clone(), progress.clone(), end.clone());
+        let busy = connection.activity().busy();
         async move {
+            let _busy = busy;
             if let Some(answer) = refused {
                 return Ok::<Response, Infallible>(answer);
             }
@@ -192,9 +196,32 @@ async fn run_connection(
         ended = &mut connection => return ended,
         () = stops.begun() => {}
         () = grows_old => {}
+        () = activity.broken() => {}
+        () = connections.displaces(&activity) => {}
     }
     connection.as_mut().graceful_shutdown();
-    connection.await
+    tokio::select! {
+        // hyper must not close a broken connection in good order.
+        biased;
+        () = overstays(&connections, &activity, seen.is_http2()) => activity.break_off(),
+        ended = &mut connection => return ended,
+    }
+    Ok(())
+}
+
+/// Returns once a connection that was told to end gets no more time.
+async fn overstays(connections: &Connections, activity: &Activity, is_http2: bool) {
+    tokio::select! {
+        () = activity.broken() => if !is_http2 { return },
+        () = connections.displaces(activity) => {}
+    }
+    // Requests in progress may finish.
+    loop {
+        tokio::time::sleep(LEAVE_TIMEOUT).await;
+        if activity.idle_time() >= LEAVE_TIMEOUT {
+            return;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -260,5 +287,28 @@ mod tests {
         // HTTP/2 has a frame for it.
         assert!(!asks(true, old()).await);
         assert!(!asks(true, Connections::default()).await);
+    }
+
+    #[tokio::test]
+    async fn idle_clients_make_room_and_a_request_in_progress_stays() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        // Two requests get their answers only together.
+        let both = Arc::new(tokio::sync::Barrier::new(2));
+        let meet = move || async move { both.wait().await.is_leader().to_string() };
+        let router = Router::new().route("/", get(meet));
+        let server = tokio::spawn(serve(listener, router, Connections::new(2), std::future::pending()));
+        let (whole, mut clients) = ("GET / HTTP/1.0\r\n\r\n", Vec::new());
+        for request in [whole, "", whole] {
+            let mut client = TcpStream::connect(address).await.unwrap();
+            client.write_all(request.as_bytes()).await.unwrap();
+            clients.push(client);
+        }
+        for (mut client, is_answered) in clients.into_iter().zip([true, false, true]) {
+            let mut answer = String::new();
+            tokio::time::timeout(DRAIN_TIMEOUT, client.read_to_string(&mut answer)).await.unwrap().unwrap();
+            assert_eq!(answer.contains("200 OK"), is_answered, "{answer}");
+        }
+        server.abort();
     }
 }

@@ -26,6 +26,7 @@ use crate::request::kept;
 use crate::request::reader;
 use crate::request::tenant::tenants_of;
 use crate::state::Api;
+use crate::state::running::Listed;
 use crate::state::slow::Watched;
 
 const METRICS: &str = "tempo_metrics_stream";
@@ -50,21 +51,23 @@ impl Querier {
         let headers = request.metadata().clone().into_headers();
         let tenant: Arc<str> = tenants_of(&headers, self.0.config().require_tenant, operation)?;
         self.0.check_not_deleted(&tenant)?;
-        Ok((request.into_inner(), self.0.query_context(&tenant, None, is_strict(&headers))))
+        let ctx = self.0.listed_context(request.extensions().get(), &tenant, None, is_strict(&headers));
+        Ok((request.into_inner(), ctx))
     }
 
     /// Accepts a query, and counts it as a read of its spans.
     fn accept_read<M>(
         &self,
-        mut request: Request<M>,
+        request: Request<M>,
         operation: &str,
         text: fn(&M) -> &str,
-    ) -> Result<(M, QueryContext), ApiError> {
-        let (headers, extensions) =
-            (request.metadata().clone().into_headers(), std::mem::take(request.extensions_mut()));
+    ) -> Result<(M, QueryContext, Listed), ApiError> {
+        let (headers, extensions) = (request.metadata().clone().into_headers(), request.extensions().clone());
         let (message, ctx) = self.accept(request, operation)?;
         reader::note(&self.0, &ctx.tenant, (&headers, &extensions), Language::TraceQl, text(&message));
-        Ok((message, ctx))
+        let listed = extensions.get::<Listed>().cloned().unwrap_or_else(|| self.0.list(&ctx.tenant, "traceql", ""));
+        listed.describe("traceql", text(&message));
+        Ok((message, ctx, listed))
     }
 
     fn range_ns(&self, ctx: &QueryContext, start_s: u32, end_s: u32) -> Result<(i64, i64), ApiError> {
@@ -108,11 +111,10 @@ impl Querier {
         request: Request<pb::SearchRequest>,
         pending: Pending<pb::SearchResponse>,
     ) -> Result<Charged<pb::SearchResponse>, ApiError> {
-        let (r, ctx) =
+        let (r, ctx, listed) =
             self.accept_read(request, "tempo_search", |r| if r.query.is_empty() { "{}" } else { &r.query })?;
         let (start_ns, end_ns) = self.range_ns(&ctx, r.start, r.end)?;
         params::check_query(&r.query)?;
-        let listed = self.0.running().enter(&ctx.tenant, "traceql", &r.query);
         let ns = |ms: u32| (ms > 0).then(|| i64::from(ms) * 1_000_000);
         let query = if r.query.is_empty() {
             SearchQuery::Tags {
@@ -147,11 +149,11 @@ impl Querier {
         &self,
         asked: Asked,
         ctx: &QueryContext,
+        listed: &Listed,
         pending: Pending<T>,
         render: fn(&MetricsAnswer, usize) -> T,
     ) -> Result<Charged<T>, ApiError> {
         let request = asked.request(self.0.limits_of(&ctx.tenant).traces_metrics_range_ms)?;
-        let listed = self.0.running().enter(&ctx.tenant, "traceql", &request.query);
         let mut watched = Watched::span_metrics(&ctx.tenant, &request, self.0.config().slow_query_ms);
         let message = |answer: &MetricsAnswer| {
             search::rendering(ctx, answer.held.as_deref()).map(|held| (render(answer, request.series_max), held))
@@ -170,7 +172,7 @@ impl Querier {
         request: Request<pb::QueryRangeRequest>,
         pending: Pending<pb::QueryRangeResponse>,
     ) -> Result<Charged<pb::QueryRangeResponse>, ApiError> {
-        let (r, ctx) = self.accept_read(request, "tempo_metrics", |r| &r.query)?;
+        let (r, ctx, listed) = self.accept_read(request, "tempo_metrics", |r| &r.query)?;
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
         // A message without a step has 0 in its place.
         let step_ns = if r.step == 0 { metrics::default_step_ns(ns(r.end) - ns(r.start)) } else { ns(r.step) };
@@ -182,7 +184,7 @@ impl Querier {
             exemplars: r.exemplars as usize,
             series_max: r.max_series as usize,
         };
-        self.run_metrics(asked, &ctx, pending, metrics::range_message).await
+        self.run_metrics(asked, &ctx, &listed, pending, metrics::range_message).await
     }
 
     async fn run_instant(
@@ -190,11 +192,11 @@ impl Querier {
         request: Request<pb::QueryInstantRequest>,
         pending: Pending<pb::QueryInstantResponse>,
     ) -> Result<Charged<pb::QueryInstantResponse>, ApiError> {
-        let (r, ctx) = self.accept_read(request, "tempo_metrics", |r| &r.query)?;
+        let (r, ctx, listed) = self.accept_read(request, "tempo_metrics", |r| &r.query)?;
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
         let (start_ns, end_ns) = (ns(r.start), ns(r.end));
         let asked = Asked { query: r.query, start_ns, end_ns, step_ns: None, exemplars: 0, series_max: 0 };
-        let answer = self.run_metrics(asked, &ctx, pending, metrics::instant_message).await?;
+        let answer = self.run_metrics(asked, &ctx, &listed, pending, metrics::instant_message).await?;
         update::check_one_message(&answer.0)?;
         Ok(answer)
     }

@@ -168,6 +168,8 @@ impl Config {
             series_cache_bytes: size(shares.series_cache),
             deltas_bytes_max: size(shares.deltas),
             usage_bytes_max: size(shares.usage),
+            tails_bytes_max: size(shares.tails),
+            tails_reserve_bytes: size(shares.tails_reserve),
             retention_ms: ms(self.storage.retention_s),
             tenants_retention_ms: self.retention.tenants_s.iter().map(|(t, s)| (t.clone(), ms(*s))).collect(),
             future_ms_max: i64::try_from(self.limits.future_s * 1000).unwrap_or(i64::MAX),

@@ -1,9 +1,9 @@
 //! The JSON of a tail's frames. Each line is a stream of its own, as in Loki, so that lines stay in order.
 use trine_query::logql::TailLine;
 
-use super::backlog::Due;
 use crate::decode::time::rfc3339_text;
 use crate::loki::render::{merged, push_categorized_line, push_line};
+use crate::state::tails::Due;
 use crate::text::json::{push_json_list, push_json_map, push_json_str};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,6 @@ use std::vec::IntoIter;
 use axum::body::Body;
 use bytes::Bytes;
 use futures::stream;
-use tokio::sync::SemaphorePermit;
 use trine_protocol::remote_read::Chunk;
 use trine_query::memory::{Account, hold};
 use trine_query::promql::{Found, SeriesRecords};
@@ -21,17 +20,12 @@ use crate::request::reply;
 const FRAME_BYTES: usize = 1 << 20;
 const CONTENT_TYPE: &str = "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse";
 
-/// A stream of all results; `slot` is given back with its end.
-pub(super) fn respond(
-    ctx: &QueryContext,
-    results: Vec<Found>,
-    external: Vec<(String, String)>,
-    slot: SemaphorePermit<'static>,
-) -> Outcome {
+/// A stream of all results.
+pub(super) fn respond(ctx: &QueryContext, results: Vec<Found>, external: Vec<(String, String)>) -> Outcome {
     let mut completeness = Completeness::default();
     results.iter().for_each(|found| completeness.add_all(found.completeness.clone()));
     let frames = Frames { query: 0, results: results.into_iter(), open: None, external, memory: ctx.memory.clone() };
-    let body = stream::try_unfold((frames, slot), |(frames, slot)| async move {
+    let body = stream::try_unfold(frames, |frames| async move {
         // Encoding a megabyte takes milliseconds: not on a thread that answers requests.
         let made = tokio::task::spawn_blocking(move || {
             let mut frames = frames;
@@ -39,7 +33,7 @@ pub(super) fn respond(
             (frames, batch)
         });
         let (frames, batch) = made.await.map_err(|e| ApiError::Internal(format!("remote read: {e}")))?;
-        Ok::<_, ApiError>(batch?.map(|bytes| (bytes, (frames, slot))))
+        Ok::<_, ApiError>(batch?.map(|bytes| (bytes, frames)))
     });
     let response = reply::with_type(http::StatusCode::OK, CONTENT_TYPE, Body::from_stream(body));
     Ok(reply::complete(response, &completeness))

@@ -61,7 +61,7 @@ pub(crate) async fn report(
     ctx: &QueryContext,
 ) -> std::result::Result<(UsageReport, Completeness), ApiError> {
     let wanted = Wanted::read(&call.params)?;
-    call.api.running().enter(&call.tenant, "usage", "usage").run(Box::pin(make(&call.api, ctx, wanted))).await
+    call.list("usage", "usage").run(Box::pin(make(&call.api, ctx, wanted))).await
 }
 
 async fn make(api: &Api, ctx: &QueryContext, wanted: Wanted) -> Result<(UsageReport, Completeness)> {
