@@ -14,6 +14,7 @@ mod processors;
 mod seen;
 mod series;
 mod settings;
+mod sharing;
 mod span;
 mod sums;
 mod tenant;
@@ -33,6 +34,7 @@ pub use sums::{Piece, Shipment};
 pub use tenant::Counts;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::fair::Report;
 use crate::level::Level;
 use crate::limits::{Cutoffs, DeleteSeries};
 use crate::model::slot_of_trace;
@@ -75,6 +77,7 @@ pub struct Generator {
     /// Whether the shard ships its counts, and writes no series of its own.
     ships: bool,
     sums: Sums,
+    last_plan: Option<Arc<Plan>>,
 }
 
 /// Summary of a [`Generator`], by which the leader decides on the next commands.
@@ -130,16 +133,30 @@ impl Generator {
     }
 
     /// The generator of a manifest of this level.
-    pub(crate) fn at(self, level: Level) -> Self {
+    pub(crate) fn at(mut self, level: Level) -> Self {
+        self.share_by(level);
         Self { ships: level >= Level::THIRD, ..self }
     }
 
     /// Follows the shard to a higher level. At level 3 its own series end, and their counts are not shipped.
     pub(crate) fn raise(&mut self, level: Level) {
+        self.share_by(level);
         if level >= Level::THIRD && !std::mem::replace(&mut self.ships, true) {
             self.tenants.values_mut().for_each(|tenant| tenant.series = SeriesTable::default());
             self.sum_usage();
         }
+    }
+
+    fn share_by(&mut self, level: Level) {
+        let is_fair = level >= Level::FOURTH;
+        self.sums.is_fair = is_fair;
+        self.tenants.values_mut().for_each(|tenant| tenant.is_fair = is_fair);
+        self.sum_usage();
+    }
+
+    /// Each tenant's bytes in sums of `bytes_max`. Its refusals are the counts of its overflow series.
+    pub fn report(&self, bytes_max: u64) -> Report {
+        self.sums.report(bytes_max)
     }
 
     /// The tables that collections write, with the settings of their tenants.
@@ -170,7 +187,10 @@ impl Generator {
             Command::Collect { time_ms, interval_ms, stored_ms } => self.collect(time_ms, interval_ms, stored_ms),
             Command::Ship { .. } | Command::Add { .. } if !self.ships => {}
             Command::Ship { time_ms, added } => self.ship(time_ms, added),
-            Command::Add { piece, bytes_max } => self.sums.add(&piece, &self.settings, bytes_max, self.collected_ms),
+            Command::Add { piece, bytes_max } => {
+                self.sums.add(&piece, &self.settings, bytes_max, self.collected_ms);
+                self.sums.reclaim(bytes_max, self.collected_ms, self.stored_ms);
+            }
         }
         self.sums.tenants.retain(|_, (_, table)| table.cost.bytes > 0);
         let forgotten = self.tenants.values().filter(|tenant| tenant.is_empty());
@@ -214,8 +234,9 @@ impl Generator {
         let Some(settings) = settings_for(&self.settings, name).filter(|settings| settings.is_on()) else {
             return Ok(());
         };
-        if !self.tenants.contains_key(name) && self.usage.has_room_for_tenant(&self.clock) {
-            let tenant = Tenant::new(Plan::new(settings.clone()), self.floor_s);
+        let (before, is_fair) = (self.usage, self.sums.is_fair);
+        if !self.tenants.contains_key(name) && self.usage.has_room_for_tenant(&self.clock, is_fair) {
+            let tenant = Tenant::new(Plan::shared(&mut self.last_plan, settings), self.floor_s, is_fair);
             self.usage = self.usage.plus(tenant.usage());
             self.tenants.insert(name.clone(), tenant);
         }
@@ -227,7 +248,17 @@ impl Generator {
         let others = self.usage.minus(tenant.usage());
         let counted = tenant.count(streams, body, &Around { others, ..around }, &mut self.counts);
         self.usage = others.plus(tenant.usage());
+        self.reclaim(before);
         counted
+    }
+
+    /// Lets the largest tenants yield in the pressed pools that have grown since `before`, from level 4 on.
+    fn reclaim(&mut self, before: Usage) {
+        if self.sums.is_fair
+            && let Some(ceilings) = self.usage.ceilings(before, &self.clock, self.tenants.values().map(Tenant::usage))
+        {
+            self.each_tenant(|tenant, around, counts| tenant.yield_to(ceilings, around, counts));
+        }
     }
 
     /// Makes the generator of the shard that takes these slots. Spans that wait go with their traces. Counters and sums
@@ -237,14 +268,20 @@ impl Generator {
             (name.clone(), tenant.split_off(|trace_id| moved.contains(slot_of_trace(name, trace_id))))
         };
         let tenants = self.tenants.iter_mut().map(split).collect();
-        let mut child = Self { tenants, counts: Counts::default(), sums: Sums::default(), ..self.clone() };
+        let mut child = Self { tenants, counts: Counts::default(), sums: self.sums.emptied(), ..self.clone() };
         self.sum_usage();
         child.sum_usage();
         child
     }
 
     fn around(&self) -> Around {
-        Around { clock: self.clock, running_ms: self.running_ms, collected_ms: self.collected_ms, others: self.usage }
+        Around {
+            clock: self.clock,
+            running_ms: self.running_ms,
+            collected_ms: self.collected_ms,
+            others: self.usage,
+            tenants_count: self.tenants.len() as u64,
+        }
     }
 
     fn sum_usage(&mut self) {
@@ -260,17 +297,27 @@ impl Generator {
                 None => all.remove(&name),
             };
         }
-        self.tenants.retain(|name, tenant| settings_for(all, name).map(|new| tenant.configure(new)).is_some());
+        self.tenants.retain(|name, tenant| {
+            settings_for(all, name).map(|new| tenant.configure(new, &mut self.last_plan)).is_some()
+        });
         self.sums.configure(all);
+        self.sum_usage();
+        self.reclaim(Usage::default());
     }
 
     fn advance(&mut self, clock: Clock) {
         self.running_ms += (clock.now_ms - self.clock.now_ms).clamp(0, STEP_MS_MAX);
         self.clock = clock;
+        self.each_tenant(Tenant::expire);
+        self.reclaim(Usage::default());
+    }
+
+    fn each_tenant(&mut self, change: impl Fn(&mut Tenant, &Around, &mut Counts)) {
         let around = self.around();
         for tenant in self.tenants.values_mut() {
             let others = self.usage.minus(tenant.usage());
-            tenant.expire(&Around { others, ..around }, &mut self.counts);
+            change(tenant, &Around { others, ..around }, &mut self.counts);
+            tenant.trim();
             self.usage = others.plus(tenant.usage());
         }
     }
@@ -349,12 +396,12 @@ impl Generator {
         let clock = Clock::decode(r)?;
         let [running_ms, collected_ms, stored_ms, floor_s] = times(r)?;
         let counts = Counts::decode(r)?;
-        let mut tenants = BTreeMap::new();
+        let (mut tenants, mut last_plan) = (BTreeMap::new(), None);
         for _ in 0..r.count(2, "tenants count")? {
             let at = r.position();
             let name = r.str("tenant")?;
             let own = settings_for(&settings, name).ok_or(Error::Invalid { what: "tenant without settings", at })?;
-            tenants.insert(name.into(), Tenant::decode(r, Plan::new(own.clone()))?);
+            tenants.insert(name.into(), Tenant::decode(r, Plan::shared(&mut last_plan, own))?);
         }
         let mut generator = Self {
             ships: false,
@@ -369,6 +416,7 @@ impl Generator {
             counts,
             tenants,
             usage: Usage::default(),
+            last_plan,
         };
         generator.sum_usage();
         Ok(generator)

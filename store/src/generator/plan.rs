@@ -109,6 +109,12 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// Reuses the `last` plan if it has these settings, because most tenants have the cluster's.
+    pub(super) fn shared(last: &mut Option<Arc<Self>>, settings: &Arc<Settings>) -> Arc<Self> {
+        last.take_if(|plan| !Arc::ptr_eq(&plan.settings, settings));
+        last.get_or_insert_with(|| Self::new(settings.clone())).clone()
+    }
+
     pub(super) fn new(settings: Arc<Settings>) -> Arc<Self> {
         let mut slots = Slots::default();
         let [service, namespace, instance] = IDENTITY.map(|attribute| slots.add(attribute));

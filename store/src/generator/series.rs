@@ -1,4 +1,5 @@
 //! A tenant's counters by their labels, and the metrics that they stand for.
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -123,6 +124,8 @@ pub(super) struct Row {
     pub(super) histograms_zero_ms: i64,
     /// Time of the first collection after the latest span.
     pub(super) changed_ms: i64,
+    /// Whether the row has yielded. It takes no more counts, and ends once its last values are stored.
+    is_ending: bool,
 }
 
 impl Row {
@@ -157,6 +160,7 @@ impl Row {
             zero_ms,
             histograms_zero_ms,
             changed_ms,
+            is_ending: false,
         })
     }
 }
@@ -169,6 +173,8 @@ type Rows = HashMap<Arc<[u8]>, Arc<Row>>;
 pub(super) struct SeriesTable {
     families: [Rows; Family::ALL.len()],
     pub(super) cost: Cost,
+    /// The part of the cost for rows that are ending.
+    pub(super) ending_bytes: u64,
 }
 
 impl SeriesTable {
@@ -188,6 +194,9 @@ impl SeriesTable {
     ) {
         let rows = &mut self.families[family as usize];
         if let Some(row) = rows.get_mut(key) {
+            if row.is_ending {
+                return self.update(settings, most, (family, OVERFLOW_KEY), change);
+            }
             let row = Arc::make_mut(row);
             row.changed_ms = UNSTAMPED;
             return change(row);
@@ -214,7 +223,9 @@ impl SeriesTable {
                     *time = if *time == UNSTAMPED { zero_ms } else { *time };
                 }
             }
-            rows.retain(|_, row| time_ms - row.changed_ms < SILENCE_MS || stored_ms < row.changed_ms);
+            rows.retain(|_, row| {
+                (time_ms - row.changed_ms < SILENCE_MS && !row.is_ending) || stored_ms < row.changed_ms
+            });
         }
         self.sum_cost(settings);
     }
@@ -286,8 +297,85 @@ impl SeriesTable {
         self.sum_cost(settings);
     }
 
+    pub(super) fn staying_bytes(&self) -> u64 {
+        self.cost.bytes - self.ending_bytes
+    }
+
+    /// Spans and requests that the overflow rows have counted.
+    pub(super) fn overflow_count(&self) -> u64 {
+        self.families.iter().filter_map(|rows| rows.get(OVERFLOW_KEY)).map(|row| row.counters[0]).sum::<f64>() as u64
+    }
+
+    /// Gives rows up until the others fit into `bytes_max`, and loses no count. Changes up to `stored_ms` are kept elsewhere.
+    ///
+    /// Only counts that no sample has shown move into the overflow row. Others would be a second increase there.
+    pub(super) fn fold(&mut self, settings: &Settings, bytes_max: u64, collected_ms: i64, stored_ms: i64) {
+        if self.staying_bytes() <= bytes_max {
+            return;
+        }
+        // The family with the most rows has the flood. Its silent rows go first, and then the new ones.
+        let rank = |family: Family, row: &Row| {
+            let rows_count = Reverse(self.families[family as usize].len());
+            (rows_count, row.changed_ms == UNSTAMPED, row.zero_ms != UNSTAMPED, row.changed_ms)
+        };
+        let rows = self.rows().filter(|(_, key, row)| ***key != *OVERFLOW_KEY && !row.is_ending);
+        let mut rows: Vec<_> =
+            rows.map(|(family, key, row)| (rank(family, row), family as usize, key.clone())).collect();
+        rows.sort_unstable();
+        for (_, number, key) in rows {
+            if self.staying_bytes() <= bytes_max {
+                break;
+            }
+            let family = Family::ALL[number];
+            let bytes = family.cost(settings, &key).bytes;
+            let Some(mut row) = self.families[number].remove(&key) else { continue };
+            if row.changed_ms != UNSTAMPED && row.changed_ms <= stored_ms {
+                self.cost.bytes -= bytes;
+            } else if row.zero_ms == UNSTAMPED {
+                self.cost.bytes -= bytes;
+                self.update(settings, Cost::default(), (family, OVERFLOW_KEY), |sum| sum.add(&row, collected_ms));
+            } else {
+                Arc::make_mut(&mut row).is_ending = true;
+                self.families[number].insert(key, row);
+                self.ending_bytes += bytes;
+            }
+        }
+        self.families.iter_mut().for_each(|rows| rows.shrink_to(2 * rows.len()));
+        self.sum_cost(settings);
+    }
+
     fn sum_cost(&mut self, settings: &Settings) {
-        self.cost = self.rows().map(|(family, key, _)| family.cost(settings, key)).fold(Cost::default(), Cost::plus);
+        let (mut all, mut ending_bytes) = (Cost::default(), 0);
+        for (family, key, row) in self.rows() {
+            let cost = family.cost(settings, key);
+            all = all.plus(cost);
+            ending_bytes += if row.is_ending { cost.bytes } else { 0 };
+        }
+        (self.cost, self.ending_bytes) = (all, ending_bytes);
+    }
+
+    /// Appends the labels of the rows that are ending.
+    pub(super) fn encode_ending(&self, out: &mut Vec<u8>) {
+        for rows in &self.families {
+            let mut keys: Vec<_> = rows.iter().filter(|(_, row)| row.is_ending).map(|(key, _)| key).collect();
+            keys.sort_unstable();
+            put_uvarint(out, keys.len() as u64);
+            keys.into_iter().for_each(|key| put_bytes(out, key));
+        }
+    }
+
+    pub(super) fn decode_ending(&mut self, r: &mut Reader<'_>, settings: &Settings) -> Result<(), Error> {
+        for rows in &mut self.families {
+            for _ in 0..r.count(1, "ending series count")? {
+                let (at, key) = (r.position(), r.bytes("series labels")?);
+                match rows.get_mut(key) {
+                    Some(row) if key != OVERFLOW_KEY => Arc::make_mut(row).is_ending = true,
+                    _ => return Err(Error::Invalid { what: "ending series", at }),
+                }
+            }
+        }
+        self.sum_cost(settings);
+        Ok(())
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {

@@ -10,16 +10,23 @@ use bytes::Bytes;
 use super::numbers::{numbers, put_numbers, put_times, times};
 use super::series::{Cost, Family, Row, SeriesTable};
 use super::settings::Settings;
-use super::{SettingsByTenant, settings_for};
+use super::{SettingsByTenant, settings_for, sharing};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::fair::{Limit, Report, Use};
 use crate::model::{Labels, TENANT_BYTES_MAX};
 
 /// A piece ends at this size. With one more row it still fits into an entry.
 const PIECE_BYTES: usize = 48 << 10;
-/// Max memory of the sums. Their encoding then fits into a snapshot.
+/// Max memory of the sums without their reserves. Their encoding then fits into a snapshot.
 const SUMS_BYTES_MAX: u64 = 32 << 20;
 /// Memory of a tenant's table without rows.
 const TENANT_BYTES: u64 = 512;
+
+/// The pool of the sums from level 4 on.
+fn pool(bytes_max: u64) -> Limit {
+    let capacity = (bytes_max.min(SUMS_BYTES_MAX) / 8 * 9).min(SUMS_BYTES_MAX);
+    Limit { capacity, reserve: capacity / 4 }
+}
 
 /// The counts of one shard since its last shipment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -110,12 +117,19 @@ pub(super) struct Sums {
     pub(super) shipped_ms: i64,
     /// The last shipment. It has no pieces once it is known to be added.
     pub(super) shipment: Arc<Shipment>,
+    /// Whether the shard has level 4, where the largest tenant yields.
+    pub(super) is_fair: bool,
     /// The place of the last piece that was added, by its shard.
     added: BTreeMap<u32, (u64, u64)>,
     pub(super) tenants: BTreeMap<Arc<str>, (Arc<Settings>, SeriesTable)>,
 }
 
 impl Sums {
+    /// Empty sums of the same level.
+    pub(super) fn emptied(&self) -> Self {
+        Self { is_fair: self.is_fair, ..Self::default() }
+    }
+
     /// Stored series and memory.
     pub(super) fn cost(&self) -> Cost {
         let tables = self.tenants.values().map(|(_, table)| table.cost);
@@ -129,25 +143,60 @@ impl Sums {
         }
         self.added.insert(piece.shard, piece.place);
         let (bytes_max, mut bytes) = (bytes_max.min(SUMS_BYTES_MAX), self.cost().bytes);
+        let limit = pool(bytes_max);
         for Counted { tenant, family, layout, labels, mut row } in piece.rows().map_while(Result::ok) {
             let Some(settings) = settings_for(all, tenant).filter(|of| family.metrics(of).next().is_some()) else {
                 continue;
             };
-            if !self.tenants.contains_key(tenant) && bytes + TENANT_BYTES <= bytes_max {
+            let has_room = if self.is_fair {
+                sharing::has_room_for_tenant(limit, bytes)
+            } else {
+                bytes + TENANT_BYTES <= bytes_max
+            };
+            if !self.tenants.contains_key(tenant) && has_room {
                 self.tenants.insert(tenant.into(), (settings.clone(), SeriesTable::default()));
                 bytes += TENANT_BYTES;
             }
+            let tenants_count = self.tenants.len() as u64;
             let Some((_, table)) = self.tenants.get_mut(tenant) else { continue };
             // The shards get new buckets at different times.
             if layout != family.layout(settings) {
                 row.histograms.clear();
             }
             let others = bytes - table.cost.bytes;
-            // A tenant may use three quarters of what the others leave, so that the next one always finds room.
-            let most = Cost { series_count: settings.series_bound(), bytes: bytes_max.saturating_sub(others) / 4 * 3 };
+            let room = if self.is_fair {
+                let room = sharing::room(limit, tenants_count, others - TENANT_BYTES, TENANT_BYTES + table.cost.bytes);
+                room.saturating_sub(TENANT_BYTES).min(bytes_max / 4 * 3)
+            } else {
+                bytes_max.saturating_sub(others) / 4 * 3
+            };
+            let most = Cost { series_count: settings.series_bound(), bytes: room };
             table.update(settings, most, (family, labels.as_bytes()), |sum| sum.add(&row, collected_ms));
             bytes = others + table.cost.bytes;
         }
+    }
+
+    /// Folds rows of the largest tenants if the sums are well over their capacity, from level 4 on.
+    pub(super) fn reclaim(&mut self, bytes_max: u64, collected_ms: i64, stored_ms: i64) {
+        let limit = pool(bytes_max);
+        let uses = self.tenants.values().map(|(_, table)| TENANT_BYTES + table.staying_bytes());
+        if !self.is_fair || !sharing::is_pressed(limit, uses.clone().sum()) {
+            return;
+        }
+        let ceiling = sharing::ceiling(limit, uses).saturating_sub(TENANT_BYTES);
+        for (settings, table) in self.tenants.values_mut() {
+            table.fold(settings, ceiling, collected_ms, stored_ms);
+        }
+    }
+
+    pub(super) fn report(&self, bytes_max: u64) -> Report {
+        let tenants = self.tenants.iter().map(|(name, (_, table))| {
+            (
+                name.clone(),
+                Use { used: TENANT_BYTES + table.cost.bytes, refusals: table.overflow_count(), ..Use::default() },
+            )
+        });
+        Report { capacity: pool(bytes_max).capacity, tenants: tenants.collect() }
     }
 
     /// Drops the sums and shipped counts of some tenants. An emptied piece stays, because the sums know pieces by number.
@@ -170,6 +219,8 @@ impl Sums {
     /// Follows new settings.
     pub(super) fn configure(&mut self, all: &SettingsByTenant) {
         let mut bytes = 0;
+        // Rows in the reserves must outlast a change of settings.
+        let bytes_max = if self.is_fair { 2 * SUMS_BYTES_MAX } else { SUMS_BYTES_MAX };
         self.tenants.retain(|name, (settings, table)| {
             let Some(new) = settings_for(all, name) else { return false };
             if settings != new {
@@ -177,7 +228,7 @@ impl Sums {
                 *settings = new.clone();
             }
             // New settings can make existing series larger than a snapshot allows.
-            table.shrink(settings, SUMS_BYTES_MAX.saturating_sub(bytes));
+            table.shrink(settings, bytes_max.saturating_sub(bytes));
             bytes += table.cost.bytes;
             true
         });
@@ -201,6 +252,9 @@ impl Sums {
             put_bytes(&mut out, name.as_bytes());
             table.encode(&mut out);
         }
+        if self.tenants.values().any(|(_, table)| table.ending_bytes > 0) {
+            self.tenants.values().for_each(|(_, table)| table.encode_ending(&mut out));
+        }
         out
     }
 
@@ -221,6 +275,11 @@ impl Sums {
             let (at, name) = (r.position(), r.str("tenant")?);
             let settings = settings_for(all, name).ok_or(Error::Invalid { what: "tenant without settings", at })?;
             sums.tenants.insert(name.into(), (settings.clone(), SeriesTable::decode(r, settings)?));
+        }
+        if !r.is_empty() {
+            for (settings, table) in sums.tenants.values_mut() {
+                table.decode_ending(r, settings)?;
+            }
         }
         Ok(sums)
     }

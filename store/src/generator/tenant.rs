@@ -9,13 +9,17 @@ use super::processors::Processors;
 use super::seen::Seen;
 use super::series::{Cost, SeriesTable};
 use super::settings::{Feature, Settings};
+use super::sharing;
 use super::span::{self, Span};
 use crate::codec::{Error, Reader};
+use crate::fair::Limit;
 
 /// Most memory for each of ids, series and edges. Their encodings together then fit into a snapshot.
 const SHARE_BYTES_MAX: u64 = 16 << 20;
 /// Memory of a tenant with its plan, which counts among that of series.
 const TENANT_BYTES: u64 = 4 << 10;
+/// The same from level 4 on, without the plan that tenants share.
+const FAIR_TENANT_BYTES: u64 = 1 << 10;
 
 /// Spans of a shard by their outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +66,45 @@ impl Usage {
         self.ids_bytes + self.series_bytes + self.edges_bytes
     }
 
-    pub(super) fn has_room_for_tenant(self, clock: &Clock) -> bool {
+    /// The pools of ids, series and edges from level 4 on.
+    ///
+    /// Each shard has rows of every tenant, so all tenants together get more series than one. A row takes about a third of
+    /// its fixed size, and less once it is shipped.
+    fn pools(clock: &Clock) -> [Limit; 3] {
+        let Self { ids_bytes, series_bytes, edges_bytes, .. } = Self::shares(clock);
+        [ids_bytes, SHARE_BYTES_MAX.min(6 * series_bytes), edges_bytes]
+            .map(|capacity| Limit { capacity, reserve: capacity / 6 })
+    }
+
+    /// In the order of [`Self::pools`].
+    fn by_pool(self) -> [u64; 3] {
+        [self.ids_bytes, self.series_bytes, self.edges_bytes]
+    }
+
+    /// The sizes that the largest tenants must yield to, if a pool is pressed and has grown since `before`.
+    pub(super) fn ceilings(
+        self,
+        before: Self,
+        clock: &Clock,
+        tenants: impl Iterator<Item = Self> + Clone,
+    ) -> Option<Self> {
+        let (pools, totals) = (Self::pools(clock), self.by_pool());
+        let ceilings: [u64; 3] = std::array::from_fn(|pool| {
+            if totals[pool] > before.by_pool()[pool] && sharing::is_pressed(pools[pool], totals[pool]) {
+                sharing::ceiling(pools[pool], tenants.clone().map(|usage| usage.by_pool()[pool]))
+            } else {
+                u64::MAX
+            }
+        });
+        let [ids_bytes, series_bytes, edges_bytes] = ceilings;
+        (ceilings != [u64::MAX; 3]).then_some(Self { ids_bytes, series_bytes, edges_bytes, series_count: 0 })
+    }
+
+    pub(super) fn has_room_for_tenant(self, clock: &Clock, is_fair: bool) -> bool {
+        if is_fair {
+            let [_, series, _] = Self::pools(clock);
+            return sharing::has_room_for_tenant(series, self.series_bytes);
+        }
         self.series_bytes + TENANT_BYTES <= Self::shares(clock).series_bytes
     }
 
@@ -92,17 +134,13 @@ pub(super) struct Around {
     pub(super) collected_ms: i64,
     /// Use by the other tenants.
     pub(super) others: Usage,
+    pub(super) tenants_count: u64,
 }
 
 impl Around {
-    /// A tenant may use three quarters of what the others leave, so that the next one always finds room.
-    fn room(&self) -> Usage {
-        Usage::shares(&self.clock).combine(self.others, |share, used| share.saturating_sub(used) / 4 * 3)
-    }
-
-    fn processors<'t>(&self, plan: &'t Plan, series: &'t mut SeriesTable) -> Processors<'t> {
+    fn processors<'t>(&self, plan: &'t Plan, series: &'t mut SeriesTable, room: Usage) -> Processors<'t> {
         let series_count = plan.settings.series_bound() / self.clock.shards_count.max(1);
-        Processors::new(plan, series, Cost { series_count, bytes: self.room().series_bytes }, self.collected_ms)
+        Processors::new(plan, series, Cost { series_count, bytes: room.series_bytes }, self.collected_ms)
     }
 }
 
@@ -110,38 +148,64 @@ impl Around {
 pub(super) struct Tenant {
     pub(super) plan: Arc<Plan>,
     pub(super) series: SeriesTable,
+    /// Whether the shard has level 4, where the largest tenant yields.
+    pub(super) is_fair: bool,
     seen: Seen,
     waiting: Waiting,
 }
 
 impl Tenant {
-    pub(super) fn new(plan: Arc<Plan>, floor_s: i64) -> Self {
-        Self { plan, series: SeriesTable::default(), seen: Seen::new(floor_s), waiting: Waiting::default() }
+    pub(super) fn new(plan: Arc<Plan>, floor_s: i64, is_fair: bool) -> Self {
+        Self { plan, series: SeriesTable::default(), is_fair, seen: Seen::new(floor_s), waiting: Waiting::default() }
+    }
+
+    fn own_bytes(&self) -> u64 {
+        if self.is_fair { FAIR_TENANT_BYTES } else { TENANT_BYTES }
+    }
+
+    /// Below level 4, a tenant may use three quarters of what the others leave. From then on the others may have to yield.
+    fn room(&self, around: &Around) -> Usage {
+        let beside = |others: Usage| {
+            Usage::shares(&around.clock).combine(others, |share, used| share.saturating_sub(used) / 4 * 3)
+        };
+        if !self.is_fair {
+            return beside(around.others);
+        }
+        let alone = beside(Usage::default());
+        let [_, series, _] = Usage::pools(&around.clock);
+        let room = sharing::room(series, around.tenants_count, around.others.series_bytes, self.usage().series_bytes);
+        Usage { series_bytes: room.saturating_sub(self.own_bytes()).min(alone.series_bytes), ..alone }
     }
 
     pub(super) fn usage(&self) -> Usage {
         Usage {
             ids_bytes: self.seen.bytes(),
-            series_bytes: TENANT_BYTES + self.series.cost.bytes,
+            series_bytes: self.own_bytes() + self.series.cost.bytes,
             edges_bytes: self.waiting.bytes,
             series_count: self.series.cost.series_count,
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.usage().bytes() == TENANT_BYTES
+        self.usage().bytes() == self.own_bytes()
     }
 
     pub(super) fn split_off(&mut self, moves: impl Fn(&[u8; 16]) -> bool) -> Self {
         let waiting = self.waiting.split_off(moves);
-        Self { plan: self.plan.clone(), series: SeriesTable::default(), seen: self.seen.clone(), waiting }
+        Self {
+            plan: self.plan.clone(),
+            series: SeriesTable::default(),
+            is_fair: self.is_fair,
+            seen: self.seen.clone(),
+            waiting,
+        }
     }
 
     pub(super) fn floor_s(&self) -> i64 {
         self.seen.floor_s
     }
 
-    pub(super) fn configure(&mut self, new: &Arc<Settings>) {
+    pub(super) fn configure(&mut self, new: &Arc<Settings>, last_plan: &mut Option<Arc<Plan>>) {
         let old = &self.plan.settings;
         if old == new {
             return;
@@ -152,7 +216,7 @@ impl Tenant {
         } else if old.graph_dimensions != new.graph_dimensions {
             self.waiting.forget_dimensions();
         }
-        self.plan = Plan::new(new.clone());
+        self.plan = Plan::shared(last_plan, new);
     }
 
     pub(super) fn count<'a>(
@@ -162,10 +226,11 @@ impl Tenant {
         around: &Around,
         counts: &mut Counts,
     ) -> Result<(), Error> {
-        let Self { plan, series, seen, waiting } = self;
+        let room = self.room(around);
+        let Self { plan, series, seen, waiting, .. } = self;
         let features = plan.settings.features;
         let streams: Vec<&[u8]> = streams.collect();
-        let mut processors = around.processors(plan, series);
+        let mut processors = around.processors(plan, series, room);
         let mut last_stream = None;
         span::for_each(&plan.slots, &streams, body, |span| {
             if !admit(seen, span, around.clock.now_ms, plan.settings.slack_ms, counts) {
@@ -193,16 +258,36 @@ impl Tenant {
 
     /// Forgets ids and ends waits, by time and by memory.
     pub(super) fn expire(&mut self, around: &Around, counts: &mut Counts) {
+        self.expire_within(self.room(around), around, counts);
+    }
+
+    /// Gives up ids, waiting spans and rows beyond the `ceilings`.
+    pub(super) fn yield_to(&mut self, ceilings: Usage, around: &Around, counts: &mut Counts) {
+        self.expire_within(self.room(around).combine(ceilings, u64::min), around, counts);
+        let bytes_max = ceilings.series_bytes.saturating_sub(self.own_bytes());
+        // A row with a time has given all its counts to a shipment.
+        self.series.fold(&self.plan.settings, bytes_max, around.collected_ms, i64::MAX);
+    }
+
+    /// Frees the maps of waiting spans if they are empty, because no pool counts them then.
+    pub(super) fn trim(&mut self) {
+        if self.is_fair && self.waiting.bytes == 0 {
+            self.waiting = Waiting::default();
+        }
+    }
+
+    fn expire_within(&mut self, room: Usage, around: &Around, counts: &mut Counts) {
         let settings = &self.plan.settings;
-        let room = around.room();
         // Only a clock that was far ahead leaves such a floor, which would keep every span from counting.
         if self.seen.floor_s > (around.clock.now_ms + settings.slack_ms + super::SET_BACK_MS) / 1000 {
             self.seen = Seen::default();
         }
         self.seen.forget((around.clock.now_ms - settings.slack_ms) / 1000, room.ids_bytes);
-        // New settings can make existing series larger than a snapshot allows.
-        self.series.shrink(settings, SHARE_BYTES_MAX.saturating_sub(around.others.series_bytes));
-        let mut processors = around.processors(&self.plan, &mut self.series);
+        // New settings can make existing series larger than a snapshot allows. From level 4 on, they yield instead.
+        if !self.is_fair {
+            self.series.shrink(settings, SHARE_BYTES_MAX.saturating_sub(around.others.series_bytes));
+        }
+        let mut processors = around.processors(&self.plan, &mut self.series, room);
         let last_ms = around.running_ms - settings.wait_ms;
         counts.evicted += self.waiting.expire(last_ms, room.edges_bytes, &mut |edge| processors.edge(edge));
     }
@@ -215,7 +300,7 @@ impl Tenant {
 
     pub(super) fn decode(r: &mut Reader<'_>, plan: Arc<Plan>) -> Result<Self, Error> {
         let series = SeriesTable::decode(r, &plan.settings)?;
-        Ok(Self { plan, series, seen: Seen::decode(r)?, waiting: Waiting::decode(r)? })
+        Ok(Self { plan, series, is_fair: false, seen: Seen::decode(r)?, waiting: Waiting::decode(r)? })
     }
 }
 

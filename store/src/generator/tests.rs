@@ -1,6 +1,7 @@
 //! The generator as a shard's log drives it.
 mod graph;
 mod once;
+mod sharing;
 mod span_metrics;
 mod sums;
 
