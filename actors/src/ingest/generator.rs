@@ -31,6 +31,8 @@ use crate::jobs::Job;
 use crate::meta::MetaState;
 use crate::shard::ShardHandle;
 
+pub(crate) use ship::report;
+
 const TICK: Duration = Duration::from_millis(500);
 /// Age at which a shard's time is renewed.
 const CLOCK_EVERY: Duration = Duration::from_millis(950);

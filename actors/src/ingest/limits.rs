@@ -5,6 +5,7 @@
 mod active;
 mod bucket;
 mod counts;
+mod places;
 mod rates;
 mod room;
 mod series;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::time::Instant;
+use trine_store::fair::{Limit, Pool};
 use trine_store::model::Signal;
 use trine_store::model::signal::key_hash;
 
@@ -62,6 +64,8 @@ pub(crate) struct Limits {
     gates: Gates,
     trackers: Trackers,
     rooms: Rooms,
+    /// Only counts the series that found no memory.
+    refused_series: Pool,
 }
 
 /// Starts the job that shares the counts of series.
@@ -79,6 +83,7 @@ impl Limits {
             gates: Gates::default(),
             trackers: Trackers::default(),
             rooms: Rooms::default(),
+            refused_series: Pool::new(Limit { capacity: 0, reserve: 0 }),
         }
     }
 

@@ -23,6 +23,11 @@ pub(crate) fn series_bytes_limit(series_bytes_max: u64) -> u64 {
     series_bytes_max + series_bytes_max / 6
 }
 
+/// The most bytes of active series that a shard allows for: its share, the reserve for small tenants, and errors of estimates.
+pub(crate) fn active_bytes_limit(series_bytes_max: u64) -> u64 {
+    series_bytes_max + series_bytes_max / 2
+}
+
 /// The cause of a seal that a leader begins by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SealCause {
@@ -79,6 +84,8 @@ pub(super) struct HeadSize {
     pub(super) bytes: u64,
     /// The part of `bytes` for the definitions of series.
     pub(super) series_bytes: u64,
+    /// The bytes of the series that are known to be active.
+    pub(super) active_bytes: u64,
     pub(super) series: u64,
     pub(super) facts: u64,
     /// The parts of `bytes` for log lines and for spans.
@@ -140,7 +147,9 @@ impl SealPolicy {
                 && self.rows_to_seal(head).is_none();
             return Some(if is_of_series { SealCause::Series } else { SealCause::Bytes });
         }
-        if head.keeps_series && head.series_bytes >= limit && age >= ENDED_SERIES_AGE {
+        // Active series in the reserve would fill the next head, too.
+        let staying = head.active_bytes.clamp(self.series_bytes_max, active_bytes_limit(self.series_bytes_max));
+        if head.keeps_series && head.series_bytes >= series_bytes_limit(staying) && age >= ENDED_SERIES_AGE {
             return Some(SealCause::Series);
         }
         (age >= self.head_age_max).then_some(SealCause::Age)
@@ -171,6 +180,7 @@ mod tests {
         HeadSize {
             bytes: series_bytes + facts_bytes,
             series_bytes,
+            active_bytes: 0,
             series,
             facts,
             rows_bytes: [0; 2],
@@ -196,6 +206,15 @@ mod tests {
         ] {
             let head = HeadSize { keeps_series: true, ..head(series_mib * MIB, facts_mib * MIB) };
             assert_eq!(policy.decide(head, age, false), expected, "{head:?}");
+        }
+    }
+
+    #[test]
+    fn active_series_in_the_reserve_cause_no_seal() {
+        let policy = policy(8 * MIB, 1, Duration::MAX);
+        for (series_mib, active_mib, expected) in [(15, 15, None), (15, 12, Some(Series)), (18, 15, Some(Series))] {
+            let head = HeadSize { keeps_series: true, active_bytes: active_mib * MIB, ..head(series_mib * MIB, MIB) };
+            assert_eq!(policy.decide(head, ENDED_SERIES_AGE, true), expected, "{head:?}");
         }
     }
 

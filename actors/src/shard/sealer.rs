@@ -155,6 +155,7 @@ fn head_size(handle: &ShardHandle) -> HeadSize {
         // All sizes are of one view. With an older total, series that were just packed would count as samples.
         bytes: metrics.map_or(0, |stats| stats.bytes) + rows_bytes.iter().sum::<u64>(),
         series_bytes: metrics.map_or(0, |stats| stats.series_bytes),
+        active_bytes: handle.observed().active_series_bytes.load(Ordering::Relaxed),
         series: metrics.map_or(0, |stats| stats.series),
         facts: handle.observed().head_facts.load(Ordering::Relaxed),
         rows_bytes,

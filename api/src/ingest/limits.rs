@@ -261,7 +261,7 @@ fn no_memory(tenant: &str, part: &ShardPart, over: &OverLimit) -> String {
     let example = labels_of(part, &over.series[..over.series.len().min(1)]);
     let metric = example.first().and_then(|labels| labels.get("__name__")).unwrap_or_default();
     format!(
-        "no memory for new series, such as one of metric {metric}: shard {} has {} active series of all tenants in its {} MiB of `node.memory_bytes`; known series are still stored; add memory or nodes beyond three, or drop series that `trine admin cardinality --tenant {tenant}` shows, or those of a larger tenant",
+        "no memory for new series, such as one of metric {metric}: the pool of series is full, and tenant {tenant} has used its part of it; shard {} has {} active series of all tenants in its {} MiB of `node.memory_bytes`; known series are still stored; add memory or nodes beyond three, or drop series that `trine admin cardinality --tenant {tenant}` shows; `trine admin tenants` shows the parts of all tenants",
         part.shard,
         over.active,
         over.limit >> 20

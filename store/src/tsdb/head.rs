@@ -85,6 +85,18 @@ pub struct HeadStats {
     pub max_time: i64,
 }
 
+impl HeadStats {
+    /// The size of a series with these labels, to compare it with others. `seal_bytes` is the sum over a head.
+    pub fn weight_of(key: &[u8]) -> u64 {
+        SEALING_BYTES + key.len() as u64
+    }
+
+    /// Memory of series for each unit of [`Self::weight_of`].
+    pub fn bytes_per_weight(&self) -> f64 {
+        self.series_bytes as f64 / self.seal_bytes.max(1) as f64
+    }
+}
+
 /// What the head knows of a series, beside its definition. There are many of them: kept small.
 #[derive(Debug)]
 struct SeriesState {
@@ -126,6 +138,8 @@ pub struct MetricsHead {
     idle: Arc<RoaringBitmap>,
     /// Those that have series.
     tenants: HashMap<Arc<str>, TenantRef>,
+    /// Weight of the series of each [`TenantRef`].
+    weights: Vec<u64>,
     blobs_last: append::LastBlobs,
     /// Whether `blobs_last` has any, so that floats need not look there.
     has_histograms: bool,
@@ -165,6 +179,7 @@ impl MetricsHead {
             series: Vec::new(),
             idle: Arc::default(),
             tenants: HashMap::new(),
+            weights: Vec::new(),
             blobs_last: append::LastBlobs::default(),
             has_histograms: false,
             known_metadata: KnownMetadata::default(),
@@ -208,8 +223,8 @@ impl MetricsHead {
         self.series.iter_mut().for_each(|state| (state.has_last, state.is_idle) = (false, true));
         let mut idle = RoaringBitmap::new();
         idle.insert_range(0..self.series.len() as u32);
-        let Self { table, series, tenants, defs_open, defs, labels_bytes, .. } = self;
-        Self { table, series, tenants, defs_open, defs, labels_bytes, idle: Arc::new(idle), ..fresh }
+        let Self { table, series, tenants, weights, defs_open, defs, labels_bytes, .. } = self;
+        Self { table, series, tenants, weights, defs_open, defs, labels_bytes, idle: Arc::new(idle), ..fresh }
     }
 
     /// Finds or creates the series of `tenant` with these canonical labels, whose [`crate::model::signal::key_hash`] is
@@ -233,6 +248,7 @@ impl MetricsHead {
         let id = u32::try_from(self.series.len()).map_err(|_| codec::Error::Invalid { what: "series count", at: 0 })?;
         self.labels_bytes += key.len() as u64;
         let (tenant, tenant_ref) = self.enter_tenant(tenant);
+        self.weights[tenant_ref.0 as usize] += HeadStats::weight_of(key);
         self.defs_open.push(tenant, labels, slot_of_hash(hash));
         self.series.push(SeriesState {
             hash,
@@ -255,6 +271,7 @@ impl MetricsHead {
         }
         let new = TenantRef(self.tenants.len() as u32);
         self.tenants.insert(tenant.clone(), new);
+        self.weights.push(0);
         (tenant.clone(), new)
     }
 
@@ -313,6 +330,13 @@ impl MetricsHead {
             min_time: self.min_ms,
             max_time: self.max_ms,
         }
+    }
+
+    /// Estimates each tenant's part of [`HeadStats::series_bytes`].
+    pub fn series_bytes_by_tenant(&self) -> Vec<(Arc<str>, u64)> {
+        let bytes_per_weight = self.stats().bytes_per_weight();
+        let bytes = |tenant: TenantRef| (self.weights[tenant.0 as usize] as f64 * bytes_per_weight) as u64;
+        self.tenants.iter().map(|(name, tenant)| (name.clone(), bytes(*tenant))).collect()
     }
 
     fn series_bytes(&self) -> u64 {

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use tracing::{debug, warn};
 use trine_store::entry::encode_generator;
+use trine_store::fair::Report;
 use trine_store::generator::{Command, Piece};
 use trine_store::model::Slot;
 
 use super::{Generators, now_ms};
+use crate::context::NodeContext;
 use crate::host::level::Level;
 use crate::rpc::{answer, outcome, proto};
 use crate::shard::{ShardHandle, SubmitError};
@@ -19,6 +21,19 @@ const SUMS_SLOT: Slot = Slot(0);
 /// Tries for one piece. Each may learn of another leader.
 const ATTEMPTS: u32 = 4;
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+fn sums_bytes(context: &NodeContext) -> u64 {
+    context.budget.shares.generator / 4
+}
+
+/// Each tenant's part of the sums. Empty unless this node leads their shard.
+pub(crate) async fn report(context: &NodeContext) -> Report {
+    let handle = context.handles().get(&context.shard_of(SUMS_SLOT)).cloned();
+    match handle {
+        Some(handle) if handle.group.is_leader() => handle.report_sums(sums_bytes(context)).await,
+        _ => Report::default(),
+    }
+}
 
 impl Generators {
     /// Closes the shard's counts of this interval, and has them added.
@@ -91,7 +106,7 @@ impl Generators {
         }
         let piece = Piece::new(request.shard, (request.shipment, request.number), request.rows)
             .map_err(|error| SubmitError::Invalid { reason: error.to_string() })?;
-        let command = Command::Add { piece, bytes_max: self.context.budget.shares.generator / 4 };
+        let command = Command::Add { piece, bytes_max: sums_bytes(&self.context) };
         let added = tokio::time::timeout(TIMEOUT, handle.propose(encode_generator(&command), false)).await;
         added.map_err(|_| SubmitError::Unknown { reason: "no majority has answered".into() })??;
         // The sender drops the piece after this answer, so a backup that lacks it here must be cut by then.

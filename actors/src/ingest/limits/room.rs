@@ -1,4 +1,4 @@
-//! New series at a shard whose memory for series is full: the leader refuses them, and goes on with the active ones (ADR 0035).
+//! New series at a shard whose memory for series is full: the leader refuses those of large tenants (ADR 0035).
 //!
 //! A leader lists the active series only while its shard is nearly full, so other clusters pay nothing for it.
 use std::collections::{BTreeSet, HashMap};
@@ -8,23 +8,23 @@ use std::time::Duration;
 
 use tokio::sync::{OnceCell, watch};
 use tracing::warn;
+use trine_store::fair::Report;
 use trine_store::memory::Account;
 use trine_store::model::signal::key_hash;
+use trine_store::model::tenant::owner_of;
+use trine_store::part::{DefRef, PartRef};
 use trine_store::shard::{OverLimit, ShardView};
 use trine_store::tsdb::{self, HeadStats, MetricsView};
 
 use super::Limits;
+use super::places::{KEPT_MINUTES, Places, USUAL_SERIES_BYTES};
 use super::series::{MINUTE_MS, minute};
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
-use crate::shard::{ShardHandle, SubmitError, series_bytes_limit};
+use crate::shard::{ShardHandle, SubmitError};
 
-/// A series keeps its place for so many minutes after its latest sample.
-const KEPT_MINUTES: u32 = 10;
 /// Older blocks say nothing about the series that are active now.
 const RECENT_MS: i64 = 60 * MINUTE_MS as i64;
-/// Memory of a series until a head tells it.
-const USUAL_SERIES_BYTES: u64 = 230;
 /// Max wait of a listing for the parts that were not checked.
 const UNCHECKED_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -44,44 +44,10 @@ pub(super) struct Rooms {
 pub(crate) type Unchecked = watch::Receiver<()>;
 
 /// Empty until the series that the shard stores are listed.
-type SharedRoom = Arc<OnceCell<Mutex<Room>>>;
+type SharedRoom = Arc<OnceCell<Mutex<Places>>>;
 
-/// The active series of one shard. Pure: the time comes in.
-#[derive(Debug)]
-struct Room {
-    /// The minute of the latest sample, by the hash of tenant and labels.
-    series: hashbrown::HashMap<u64, u32>,
-    series_bytes: u64,
-}
-
-impl Room {
-    fn new(hashes: impl IntoIterator<Item = u64>, minute: u32) -> Self {
-        Self { series: hashes.into_iter().map(|hash| (hash, minute)).collect(), series_bytes: USUAL_SERIES_BYTES }
-    }
-
-    /// Notes the series of a part, by position and hash. Returns the positions of the new ones that do not fit into `bytes_max`.
-    fn admit(&mut self, series: &[(u32, u64)], head: &HeadStats, bytes_max: u64, minute: u32) -> Vec<u32> {
-        if head.defined > self.series.len() as u64 / 2 {
-            self.series_bytes = head.series_bytes.div_ceil(head.defined).max(1);
-        }
-        // The head also has series that have ended, until a seal drops them.
-        let has_memory = head.series_bytes < series_bytes_limit(bytes_max);
-        let count_max = if has_memory { bytes_max / self.series_bytes } else { 0 };
-        let mut refused = Vec::new();
-        for &(position, hash) in series {
-            let has_room = (self.series.len() as u64) < count_max;
-            match self.series.get_mut(&hash) {
-                Some(seen) => *seen = minute,
-                None if has_room => drop(self.series.insert(hash, minute)),
-                None => refused.push(position),
-            }
-        }
-        refused
-    }
-
-    fn prune(&mut self, minute: u32) {
-        self.series.retain(|_, seen| *seen + KEPT_MINUTES > minute);
-    }
+fn open_head(handle: &ShardHandle) -> Option<HeadStats> {
+    handle.view().metrics.heads.last().map(|open| open.stats())
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -113,7 +79,7 @@ impl Limits {
     pub(super) async fn without_memory(
         &self,
         handle: &ShardHandle,
-        series: &[(u32, u64)],
+        part: &PartRef<'_>,
         left_out: &mut BTreeSet<u32>,
     ) -> Result<Option<OverLimit>, SubmitError> {
         let cell = self.rooms.of(handle.shard, handle.group.term());
@@ -124,20 +90,24 @@ impl Limits {
             let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
             let view = view.ok_or(SubmitError::NotLeader { leader_node: None })?;
             let _only = self.rooms.listing.lock().await;
-            Ok(Mutex::new(stored(view).await))
+            Ok(Mutex::new(stored(view, bytes_max).await))
         };
         let room = cell.get_or_try_init(list).await?;
-        let Some(head) = handle.view().metrics.heads.last().map(|open| open.stats()) else { return Ok(None) };
+        let Some(head) = open_head(handle) else { return Ok(None) };
         let mut room = locked(room);
-        let refused = room.admit(series, &head, bytes_max, minute());
+        let series = (0..).zip(&part.defs).filter(|(position, _)| !left_out.contains(position));
+        let refused = room.admit(part.tenant, series, &head, bytes_max, minute());
         if refused.is_empty() {
             return Ok(None);
         }
-        let active = room.series.len() as u64;
+        let active = room.count();
+        self.refused_series.count_refusals(owner_of(part.tenant), refused.len() as u64);
         if self.rooms.warned_minute.swap(minute(), Ordering::Relaxed) != minute() {
             warn!(
                 shard = handle.shard,
-                active, "no memory for new series, refusing them; add memory or nodes beyond three, or drop series"
+                tenant = part.tenant,
+                active,
+                "no memory for new series, refusing them; add memory or nodes beyond three, or drop series"
             );
         }
         left_out.extend(refused);
@@ -152,13 +122,46 @@ impl Limits {
             let leads = |handle: &&ShardHandle| handle.group.is_leader() && handle.group.term() == *term;
             handles.get(shard).filter(leads).and_then(scarce_bytes).is_some()
         });
-        let rooms: Vec<_> = shards.values().map(|(_, room)| room.clone()).collect();
         drop(shards);
-        rooms.iter().filter_map(|room| room.get()).for_each(|room| locked(room).prune(minute()));
+        for handle in handles.values() {
+            let mut active_bytes = 0;
+            if let Some(head) = open_head(handle)
+                && let Some(cell) = self.rooms.find(handle.shard)
+                && let Some(room) = cell.get()
+            {
+                let mut room = locked(room);
+                room.prune(&head, handle.observed().series_bytes_max.load(Ordering::Relaxed), minute());
+                active_bytes = room.bytes();
+            }
+            handle.observed().active_series_bytes.store(active_bytes, Ordering::Relaxed);
+        }
+    }
+
+    /// The bytes of each tenant's series in the shards that this node leads, and its refused series.
+    pub(crate) async fn series_report(&self) -> Report {
+        let mut report = self.refused_series.report();
+        let led: Vec<_> = self.context.handles().values().filter(|handle| handle.group.is_leader()).cloned().collect();
+        for handle in led {
+            report.capacity += handle.observed().series_bytes_max.load(Ordering::Relaxed);
+            let cell = self.rooms.find(handle.shard).unwrap_or_default();
+            let listed = cell.get().map(|room| locked(room).bytes_by_tenant());
+            let tenants = match listed {
+                Some(tenants) => tenants,
+                None => handle.series_bytes_by_tenant().await,
+            };
+            for (name, bytes) in tenants {
+                report.tenants.entry(owner_of(&name).into()).or_default().used += bytes;
+            }
+        }
+        report
     }
 }
 
 impl Rooms {
+    fn find(&self, shard: u32) -> Option<SharedRoom> {
+        locked(&self.shards).get(&shard).map(|(_, room)| room.clone())
+    }
+
     fn pass(&self, shard: u32) -> Option<Unchecked> {
         // The lock keeps a list from being made in between.
         let shards = locked(&self.shards);
@@ -181,25 +184,30 @@ impl Rooms {
 }
 
 /// The series that a shard has stored lately.
-async fn stored(view: Arc<ShardView>) -> Room {
+async fn stored(view: Arc<ShardView>, bytes_max: u64) -> Places {
     let listing = tokio::task::spawn_blocking(move || {
-        let mut hashes = Vec::new();
-        if let Err(error) = add_stored(&view.metrics, &mut hashes) {
+        let mut places = Places::default();
+        if let Err(error) = add_stored(&view.metrics, &mut places) {
             warn!(shard = view.shard, %error, "the active series of a shard cannot all be listed");
         }
-        hashes
+        if let Some(open) = view.metrics.heads.last() {
+            places.take_over(&open.stats(), bytes_max);
+        }
+        places
     });
-    Room::new(listing.await.unwrap_or_default(), minute())
+    listing.await.unwrap_or_default()
 }
 
-fn add_stored(view: &MetricsView, hashes: &mut Vec<u64>) -> tsdb::Result<()> {
+fn add_stored(view: &MetricsView, places: &mut Places) -> tsdb::Result<()> {
     let now_ms = unix_ms() as i64;
     // A sender that is behind has older samples.
     let newest_ms = view.newest_ms().unwrap_or(now_ms).clamp(now_ms - RECENT_MS, now_ms);
     let range = (newest_ms - i64::from(KEPT_MINUTES) * MINUTE_MS as i64, i64::MAX);
+    let minute = minute();
     for tenant in view.tenants()? {
         view.for_each_labels(&tenant, &[], range, &Account::unbounded(), &mut |labels| {
-            hashes.push(key_hash(&tenant, labels.as_bytes()));
+            let key = labels.as_bytes();
+            places.add_stored(&tenant, &DefRef { hash: key_hash(&tenant, key), key }, minute);
         })?;
     }
     Ok(())
@@ -208,14 +216,6 @@ fn add_stored(view: &MetricsView, hashes: &mut Vec<u64>) -> tsdb::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn defs(hashes: &[u64]) -> Vec<(u32, u64)> {
-        (0..).zip(hashes.iter().copied()).collect()
-    }
-
-    fn head(defined: u64, series_bytes: u64) -> HeadStats {
-        HeadStats { defined, series_bytes, ..tsdb::MetricsHead::new(tsdb::HeadConfig::default()).stats() }
-    }
 
     #[test]
     fn a_listing_waits_for_unchecked_parts_and_no_later_one_passes() {
@@ -227,27 +227,5 @@ mod tests {
         assert!(waiting.as_mut().poll(&mut context).is_pending());
         drop(earlier);
         assert!(waiting.poll(&mut context).is_ready());
-    }
-
-    #[test]
-    fn known_series_keep_their_place_while_the_head_is_empty() {
-        let mut room = Room::new([1, 2, 3], 0);
-        let bytes_max = 4 * USUAL_SERIES_BYTES;
-        assert_eq!(room.admit(&defs(&[7, 8, 1, 9, 2, 3, 7]), &head(0, 0), bytes_max, 0), [1, 3]);
-    }
-
-    #[test]
-    fn a_series_that_has_ended_gives_its_place_to_a_new_one() {
-        let mut room = Room::new([1, 2], 0);
-        assert_eq!(room.admit(&defs(&[1, 3]), &head(2, 1000), 1000, 5), [1]);
-        room.prune(KEPT_MINUTES);
-        assert_eq!(room.admit(&defs(&[3, 4, 1]), &head(2, 1000), 1000, KEPT_MINUTES), [1]);
-    }
-
-    #[test]
-    fn a_head_that_is_full_of_ended_series_takes_no_new_one() {
-        let mut room = Room::new([1], 0);
-        assert_eq!(room.admit(&defs(&[1, 2]), &head(20, 2000), 1000, 0), [1]);
-        assert_eq!(room.admit(&defs(&[1, 2]), &head(1, 100), 1000, 0), [0; 0]);
     }
 }

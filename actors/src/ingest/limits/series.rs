@@ -108,9 +108,7 @@ impl Limits {
         if is_scarce {
             let (mut left_out, over) =
                 refused.map_or((BTreeSet::new(), None), |(left_out, over)| (left_out, Some(over)));
-            let series = (0..).zip(&decoded.defs).filter(|(position, _)| !left_out.contains(position));
-            let series: Vec<(u32, u64)> = series.map(|(position, def)| (position, def.hash)).collect();
-            let more = Box::pin(self.without_memory(handle, &series, &mut left_out)).await?;
+            let more = Box::pin(self.without_memory(handle, &decoded, &mut left_out)).await?;
             refused = over.or(more).map(|over| (left_out, over));
         }
         let Some((left_out, over)) = refused else { return Ok((part, None)) };

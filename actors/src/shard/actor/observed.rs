@@ -25,6 +25,8 @@ pub struct Observed {
     pub head_facts: AtomicU64,
     /// The shard's part of the memory for series; 0 until it is known.
     pub series_bytes_max: AtomicU64,
+    /// Memory of the active series, renewed each minute. 0 unless this replica leads and has listed them.
+    pub active_series_bytes: AtomicU64,
     /// Raft term of the last applied entry.
     pub applied_term: AtomicU64,
     /// Number of the shard's feature level.
@@ -79,6 +81,7 @@ impl Observed {
             head_bytes: AtomicU64::new(0),
             head_facts: AtomicU64::new(0),
             series_bytes_max: AtomicU64::new(0),
+            active_series_bytes: AtomicU64::new(0),
             applied_term,
             level: AtomicU32::new(state.level().number()),
             lost: ArcSwap::from_pointee(damaged.into_iter().map(lost).collect()),
