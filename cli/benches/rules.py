@@ -22,6 +22,7 @@ from collections.abc import Iterator
 
 from kube_series import Cluster
 from servers import OPENER, Failed, Process, free_port, running, start_node, wait_ready
+from wire import field, label_fields, snappy, varint
 
 EXAMPLE = "example: rules.py --node ./trine --prometheus ./prometheus kube-prometheus/manifests/*Rule.yaml"
 SCRAPES = 32
@@ -38,18 +39,9 @@ def call(url: str, body: bytes | None = None) -> str:
         raise Failed(f"{url} answers {error.code}: {error.read(2000).decode(errors='replace')}") from error
 
 
-def varint(number: int) -> bytes:
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
-
-
-def field(number: int, data: bytes) -> bytes:
-    return bytes([number << 3 | 2]) + varint(len(data)) + data
-
-
 def write_history(url: str, cluster: Cluster) -> None:
     series = [
-        (b"".join(field(1, field(1, k.encode()) + field(2, v.encode())) for k, v in sorted(labels.items())), value, rate)
-        for labels, value, rate in sorted(cluster.series, key=lambda one: one[0]["instance"])
+        (label_fields(labels), value, rate) for labels, value, rate in sorted(cluster.series, key=lambda one: one[0]["instance"])
     ]
     first_s = int(time.time()) - (SCRAPES - 1) * SCRAPE_S
     for scrape in range(SCRAPES):
@@ -61,8 +53,7 @@ def write_history(url: str, cluster: Cluster) -> None:
                 field(1, labels + field(2, struct.pack("<Bd", 9, value + rate * elapsed_s) + timestamp))
                 for labels, value, rate in series[offset : offset + SAMPLES_PER_REQUEST]
             )
-            # The body is a snappy block with one literal.
-            call(f"{url}/api/v1/write", varint(len(message)) + struct.pack("<BI", 0xFC, len(message) - 1) + message)
+            call(f"{url}/api/v1/write", snappy(message))
 
 
 def rule_file(text: str, interval_s: int) -> str:

@@ -74,12 +74,26 @@ def wait_ready(process: Process, url: str) -> None:
 
 
 @contextlib.contextmanager
+def start_cluster(binary: str, work: pathlib.Path, count: int, *flags: str) -> Iterator[dict[int, Process]]:
+    """Starts Trine nodes. Yields them by their HTTP ports."""
+    peers = [f"127.0.0.1:{free_port(socket.SOCK_DGRAM)}" for _ in range(count)]
+    nodes = {}
+    with contextlib.ExitStack() as stack:
+        for number, gossip in enumerate(peers):
+            name, port = f"node{number or ''}", free_port()
+            command = [binary, "node", f"--node-name={name}", "--advertise=127.0.0.1", f"--data-dir={work / name}"]
+            command += [f"--http=127.0.0.1:{port}", f"--rpc=127.0.0.1:{free_port()}", f"--gossip={gossip}"]
+            command += [f"--bootstrap-expect={count}", *(f"--join={peer}" for peer in peers if peer != gossip)]
+            command += [f'--set=listen.{api}=""' for api in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"]]
+            nodes[port] = stack.enter_context(running([*command, *flags], work / f"{name}.log"))
+        for port, process in nodes.items():
+            wait_ready(process, f"http://127.0.0.1:{port}/ready")
+        yield nodes
+
+
+@contextlib.contextmanager
 def start_node(binary: str, work: pathlib.Path, *flags: str) -> Iterator[tuple[Process, str]]:
     """Starts a Trine node. Yields it with its URL."""
-    http = f"127.0.0.1:{free_port()}"
-    command = [binary, "node", "--node-name=bench", "--advertise=127.0.0.1", f"--data-dir={work / 'node'}", f"--http={http}"]
-    command += [f"--rpc=127.0.0.1:{free_port()}", f"--gossip=127.0.0.1:{free_port(socket.SOCK_DGRAM)}", "--bootstrap-expect=1"]
-    command += [f'--set=listen.{name}=""' for name in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"]]
-    with running([*command, *flags], work / "node.log") as process:
-        wait_ready(process, f"http://{http}/ready")
-        yield process, f"http://{http}"
+    with start_cluster(binary, work, 1, *flags) as nodes:
+        [(port, process)] = nodes.items()
+        yield process, f"http://127.0.0.1:{port}"
