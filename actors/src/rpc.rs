@@ -45,5 +45,7 @@ mod tests {
         assert_eq!(hex(&SubmitManyReply { index: 2, results: vec![PartResult::default()] }), "08021200");
         let fragment = FragmentRequest { any_replica: true, points: vec![300], ..Default::default() };
         assert_eq!(hex(&fragment), "48015202ac02");
+        let of_rule = FragmentRequest { is_for_rules: true, payer: Some("a".into()), ..Default::default() };
+        assert_eq!(hex(&of_rule), "5801620161");
     }
 }

@@ -8,8 +8,8 @@ mod forward;
 mod inline;
 mod local;
 mod missed;
-mod pool;
 mod reply;
+mod serve;
 mod session;
 
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use trine_query::Result;
-use trine_query::fragment::{Fragment, Language};
+use trine_query::fragment::Fragment;
+use trine_query::helpers::Helpers;
 use trine_query::promql::SegmentCache;
 use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_store::model::{Slot, slot_of_trace};
@@ -32,12 +33,9 @@ use cover::Covers;
 use drive::Drive;
 pub(crate) use local::Asked;
 use missed::give_up;
-use pool::QueryPool;
 pub(crate) use reply::Reply;
 use session::Session;
 
-/// Fragments that may wait for the query pool, for each of the node's pool threads.
-const QUERIES_WAITING: usize = 64;
 /// Frames between the pool and whoever reads them, each at most about 1 MiB.
 const FRAMES_QUEUED: usize = 8;
 
@@ -45,28 +43,26 @@ const FRAMES_QUEUED: usize = 8;
 #[derive(Clone)]
 pub(crate) struct ClusterScatter {
     context: Arc<NodeContext>,
-    /// Pool of the queries, so that neither they nor the shards starve the others.
-    pool: QueryPool,
+    helpers: Helpers,
     pub(crate) segments: SegmentCache,
     covers: Arc<Covers>,
     session: Option<Arc<Session>>,
     /// Shards that the request has given up already.
     left_out: Vec<u32>,
-    /// Name under which local fragments wait for the pool, in the place of their tenant's.
+    /// Name under which local fragments take turns, in the place of their tenant's.
     queue: Option<Arc<str>>,
 }
 
 impl ClusterScatter {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
-        let threads = context.config.pool_threads;
-        let pool = QueryPool::new(threads * 2, threads * QUERIES_WAITING, threads);
+        let helpers = Helpers::new(context.config.pool_threads);
         let segments = SegmentCache::new(context.budget.shares.segments);
-        Self { context, pool, segments, covers: Arc::default(), session: None, left_out: Vec::new(), queue: None }
+        Self { context, helpers, segments, covers: Arc::default(), session: None, left_out: Vec::new(), queue: None }
     }
 
-    /// The same for long work in the background. Its local fragments take none of their tenant's slots of the pool.
+    /// The same for the scans of keep rules. They have seats of their own, because they ask other queries before their end.
     pub(crate) fn in_background(&self) -> Self {
-        Self { queue: Some("~background".into()), ..self.clone() }
+        Self { queue: Some("<keep>".into()), ..self.clone() }
     }
 
     /// The same for queries that share their read points. They see every write that was acknowledged before this call.
@@ -143,9 +139,4 @@ fn driven<T: Send + 'static>(
         batches.poll_recv(cx)
     };
     futures::stream::poll_fn(next).flat_map(futures::stream::iter).boxed()
-}
-
-/// Language of a fragment from another node.
-pub(crate) fn language_of(number: u32) -> Option<Language> {
-    u8::try_from(number).ok().and_then(Language::from_u8)
 }

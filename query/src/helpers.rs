@@ -2,6 +2,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::slots::{current_turn, with_turn};
+
 /// Places for helping threads. Clones share them. Whoever finds none free does the work alone.
 #[derive(Clone, Debug, Default)]
 pub struct Helpers(Arc<AtomicUsize>);
@@ -28,11 +30,12 @@ impl Helpers {
         for _ in 0..most {
             let Some(place) = self.take() else { return };
             let job = job.clone();
-            let reader = crate::cold::reader();
+            // A helper pauses with its fragment.
+            let (reader, turn) = (crate::cold::reader(), current_turn());
             let work = move || {
                 // All that the job holds is gone by the time its place is free.
                 let (place, job) = (place, job);
-                crate::cold::with_reader(reader, job);
+                with_turn(turn, || crate::cold::with_reader(reader, job));
                 drop(place);
             };
             match tokio::runtime::Handle::try_current() {

@@ -15,7 +15,7 @@
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
-//! slots                            turns of tenants and rules on the cores
+//! context slots                    the surroundings of a query; its turns on the cores
 //! panics                           keeps a panic within its query, rule or shard
 //! drop_rules                       rules that drop incoming series and lines
 //! depth                            stacks of threads; chains that are too long for earlier releases
@@ -27,6 +27,7 @@ pub mod across;
 pub mod aside;
 pub mod cold;
 pub mod completeness;
+mod context;
 pub mod depth;
 pub mod dotted;
 pub mod drop_rules;

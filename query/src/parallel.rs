@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use crate::cold::{self, ColdReader, Window, Windows};
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
+use crate::slots::{current_turn, with_turn};
 use crate::stop::Stop;
 
 /// Time for which one thread works before others help.
@@ -96,7 +97,7 @@ impl<J: Job> Shared<J> {
     /// Takes chunks until none is left. `between` gets the number of those after the next one.
     fn work(&self, job: &J, is_helper: bool, mut between: impl FnMut(usize)) -> Result<J::Partial> {
         let mut partial = job.begin();
-        let reader = cold::reader();
+        let (reader, turn) = (cold::reader(), current_turn());
         let mut take_next = || self.take_next(job, reader.as_deref(), is_helper, &mut partial);
         let mut taken = Ok(ControlFlow::Continue(()));
         while goes_on(&taken) {
@@ -104,7 +105,8 @@ impl<J: Job> Shared<J> {
             match reader.as_ref().filter(|reader| reader.demand() > 0) {
                 None => taken = take_next(),
                 Some(reader) => reader.in_background(&mut || {
-                    let end = (0..BACKGROUND_CHUNKS).map(|_| take_next()).find(|taken| !goes_on(taken));
+                    let mut chunks = (0..BACKGROUND_CHUNKS).map(|_| take_next());
+                    let end = with_turn(turn.clone(), || chunks.find(|taken| !goes_on(taken)));
                     taken = end.unwrap_or(Ok(ControlFlow::Continue(())));
                 }),
             }

@@ -1,6 +1,5 @@
 //! The way of an engine to the shards: one fragment to each node that answers for some, frames back as they are made.
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -8,35 +7,10 @@ use futures::stream::BoxStream;
 use trine_store::index::Matcher;
 
 pub use crate::completeness::{Completeness, ShardAnswer};
+pub use crate::context::QueryContext;
 use crate::error::Result;
 use crate::fragment::Fragment;
 use crate::fragment::filter::{Filter, not_allowed};
-use crate::memory::Account;
-use crate::slots::Slots;
-
-/// Who asks, and until when.
-#[derive(Clone, Debug)]
-pub struct QueryContext {
-    pub tenant: Arc<str>,
-    pub deadline: Instant,
-    /// Fail instead of answering in part when a shard does not answer.
-    pub strict: bool,
-    /// Evaluate all anew, whatever is kept from before.
-    pub no_cache: bool,
-    /// Count the samples of each step, for the statistics of a query.
-    pub count_steps: bool,
-    /// What the query holds on this node: frames on their way, what the engine makes of them, and fragments that run here.
-    pub memory: Account,
-    /// The slots of this node, in which its evaluation takes turns.
-    pub slots: Slots,
-}
-
-impl QueryContext {
-    /// A query that may get a partial answer, uses caches, counts no steps and takes no turns.
-    pub fn new(tenant: Arc<str>, deadline: Instant, memory: Account) -> Self {
-        Self { tenant, deadline, strict: false, no_cache: false, count_steps: false, memory, slots: Slots::default() }
-    }
-}
 
 /// What comes back from a scatter.
 #[derive(Clone, Debug)]

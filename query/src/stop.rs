@@ -3,7 +3,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use crate::context::QueryContext;
 use crate::error::{Error, Result};
+use crate::slots::{Task, check_turn};
 
 /// Looked at inside every long loop. Clones share the cancellation.
 #[derive(Clone, Debug)]
@@ -29,14 +31,25 @@ impl Stop {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Whether to go on: call it once a series, and at least every few thousand rows. Errors: [`Error::Timeout`],
-    /// [`Error::Canceled`].
-    #[expect(clippy::disallowed_methods, reason = "the one place that compares the time with a query's deadline")]
+    /// Fails if the work must end: call it once a series, and at least every few thousand rows.
+    ///
+    /// It may pause a job of the [`crate::slots`], so the caller must hold no lock that another query takes.
     pub fn check(&self) -> Result<()> {
+        check_turn(self.now_unless_over()?)
+    }
+
+    /// The same for the holder of a shared lock. Errors: [`Error::Timeout`], [`Error::Canceled`].
+    pub fn check_without_pause(&self) -> Result<()> {
+        self.now_unless_over().map(|_| ())
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the one place that compares the time with a query's deadline")]
+    fn now_unless_over(&self) -> Result<Instant> {
         if self.parent.iter().chain([&self.cancelled]).any(|flag| flag.load(Ordering::Relaxed)) {
             return Err(Error::Canceled);
         }
-        if Instant::now() >= self.deadline { Err(Error::Timeout) } else { Ok(()) }
+        let now = Instant::now();
+        if now >= self.deadline { Err(Error::Timeout) } else { Ok(now) }
     }
 
     /// Returns a check for tight loops. It takes the number of samples that come next, and seldom reads the clock.
@@ -59,15 +72,18 @@ impl Stop {
     }
 }
 
-/// Runs an engine's evaluation, or what a surface makes of one, off the threads that serve requests, where there is a runtime: it may take long.
+/// Runs an evaluation or a rendering in its tenant's turns, off the threads that serve requests.
+///
+/// The job must not wait for a query or a client, because it holds a slot.
 pub async fn off_thread<T: Send + 'static>(
     ctx: &QueryContext,
     job: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    match tokio::runtime::Handle::try_current() {
-        Ok(runtime) => runtime.spawn_blocking(job).await.unwrap_or(Err(Error::Canceled)),
-        Err(_) => job(),
+    if tokio::runtime::Handle::try_current().is_err() {
+        return job();
     }
+    let mut job = Some(job);
+    ctx.slots.run(ctx.payer(), &ctx.memory, Task::Evaluation, move |_| job.take().map(|job| job())).await
 }
 
 /// See [`Stop::on_drop`].

@@ -5,10 +5,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::{BoxStream, FuturesUnordered};
-use tokio::time::Instant;
 use tonic::{Request, Response, Status};
-use trine_query::fragment::{Fragment, FragmentLimits};
-use trine_raft::{ProposeError, Readers};
+use trine_raft::ProposeError;
 
 use super::services::Services;
 use super::{blocks, expiry, flush, questions, settings, upgrade};
@@ -29,7 +27,7 @@ use crate::rpc::proto::{
     SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::rpc::proto::{AskReply, AskRequest, SubmitManyReply, SubmitManyRequest};
-use crate::scatter::{self, Reply};
+use crate::scatter::Reply;
 use crate::shard::SubmitError;
 use crate::{meta, scraper};
 
@@ -109,20 +107,7 @@ impl Node for NodeService {
     ) -> Result<Response<Self::RunFragmentStream>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let language = scatter::language_of(request.language)
-            .ok_or_else(|| Status::unimplemented(format!("query language {}", request.language)))?;
-        let fragment = Fragment { language, payload: request.payload };
-        let deadline = Instant::now().into_std() + Duration::from_millis(request.timeout_ms.min(3_600_000));
-        let memory = self.context.budget.queries.account();
-        let limits = FragmentLimits::new(request.reply_bytes_max, deadline, memory);
-        let tenant: Arc<str> = request.tenant.into();
-        let asked = scatter::Asked {
-            shards: request.shards,
-            points: request.points,
-            readers: if request.any_replica { Readers::Any } else { Readers::Leaders },
-            accept_incomplete: request.accept_incomplete,
-        };
-        let replies = self.services.scatter.local(fragment, tenant, asked, limits);
+        let replies = self.services.scatter.serve(request)?;
         Ok(Response::new(replies.map(|reply| Ok(Reply::into_proto(reply))).boxed()))
     }
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use trine_query::cold::with_reader;
 use trine_query::completeness::Fetched;
 use trine_query::fragment::{FragmentLimits, Language, Sink};
+use trine_query::slots::Turn;
 use trine_query::{Result, run_fragment};
 use trine_store::model::Signal;
 use trine_store::shard::ShardView;
 
 use super::Reply;
 use super::inline::Work;
-use super::pool::Parking;
 use crate::backup::time_text;
 use crate::shard::cold::{Failure, QueryReader};
 use crate::shard::unit_of;
@@ -45,12 +45,12 @@ impl ColdPart {
 }
 
 /// Frames are held back up to this size, so that the fragment can begin again.
-const HELD_BYTES_MAX: usize = 1 << 20;
+pub(super) const HELD_BYTES_MAX: usize = 1 << 20;
 
 /// Runs a fragment on this thread. With a `known_outage`, it does not try the bucket.
 pub(super) fn run(
     work: &Work,
-    parking: Arc<Parking>,
+    turn: Arc<Turn>,
     bytes_max: u64,
     known_outage: Option<String>,
     sink: &mut Sink<'_>,
@@ -61,7 +61,7 @@ pub(super) fn run(
     }
     // A failed thread cancels the others, which must not end the second try.
     let limits = &FragmentLimits { stop: limits.stop.child(), ..limits.clone() };
-    let reader = QueryReader::new(tenant.clone(), limits.stop.clone(), bytes_max, parking);
+    let reader = QueryReader::new(tenant.clone(), limits.stop.clone(), bytes_max, turn);
     let mut held = Vec::new();
     let mut bytes = 0;
     let ran = with_reader(Some(reader.clone()), || {

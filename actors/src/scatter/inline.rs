@@ -10,11 +10,10 @@ use bytes::Bytes;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::promql::Cost;
+use trine_query::slots::Slot;
 use trine_query::{Error, Result, run_fragment};
 use trine_store::shard::ShardView;
 use trine_store::tsdb::without_waiting;
-
-use super::pool::Slot;
 
 /// Highest [`Cost::work`] of a fragment that runs here. It also limits the samples, because an estimate may be wrong.
 const WORK_MAX: u64 = 128 << 10;

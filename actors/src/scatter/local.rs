@@ -5,19 +5,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
-use trine_query::fragment::{Fragment, FragmentLimits};
+use trine_query::fragment::{Fragment, FragmentLimits, Sink};
 use trine_query::promql::{Cost, Demand};
+use trine_query::slots::{Task, Turn};
 use trine_query::{Error, Result, run_fragment};
 use trine_raft::Readers;
 use trine_store::shard::ShardView;
 
-use super::cold::{self, ColdPart};
+use super::cold::{self, ColdPart, HELD_BYTES_MAX};
 use super::damage::{Watch, without_lost};
 use super::inline::{self, Work};
 use super::{ClusterScatter, FRAMES_QUEUED, Reply, driven};
 use crate::host::clock::unix_ns;
 use crate::meta::Setting;
-use crate::shard::{PoolError, ShardHandle};
+use crate::shard::ShardHandle;
 
 /// Shards that a node is asked for.
 #[derive(Clone, Debug)]
@@ -77,7 +78,7 @@ impl ClusterScatter {
         }
         let cost = Demand::from_fragment(&fragment).and_then(|demand| demand.narrow(&tenant, &mut views));
         let watch = Watch::new(handles, &views);
-        let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone()).at(unix_ns());
+        let limits = limits.with_helpers(self.helpers.clone()).with_segments(self.segments.clone()).at(unix_ns());
         // A fragment that still waits for a thread never begins, one that runs ends at its next look.
         let _waiting = limits.stop.on_drop();
         let closing = match self.execute(Arc::new((fragment, tenant, views, limits)), cost, &asked, &tx).await {
@@ -148,37 +149,82 @@ impl ClusterScatter {
         asked: &Asked,
         tx: &mpsc::Sender<Replies>,
     ) -> Result<ColdPart> {
-        let tenant = self.queue.as_ref().unwrap_or(&work.1).clone();
-        if let Some(cost) = cost.filter(|cost| inline::fits(*cost))
-            && let Some(slot) = self.pool.free_slot(&tenant)
+        let (slots, memory) = (&self.context.slots, &work.3.memory);
+        let payer = self.queue.as_ref().or(memory.tenant()).unwrap_or(&work.1);
+        let small = cost.filter(|cost| inline::fits(*cost));
+        if let Some(cost) = small
+            && let Some(slot) = slots.free_slot(payer, memory)
             && let Some((ran, frames)) = inline::run(cost, slot, work.clone()).await
         {
             ran?;
-            let frames = frames.into_iter().map(Reply::Frame).map(Ok).collect();
-            return tx.send(frames).await.map(|()| ColdPart::default()).map_err(|_| Error::Canceled);
+            return send_all(tx, frames).await.map(|()| ColdPart::default());
         }
-        let tx = tx.clone();
         let cold = self.context.cold.is_used().then(|| {
             let outage = self.context.cold.outages().values().next().filter(|_| asked.accept_incomplete).cloned();
-            (self.pool.clone(), self.context.meta().setting(Setting::TierQueryBytes), outage)
+            (self.context.meta().setting(Setting::TierQueryBytes), outage)
         });
-        let job = move |slot| {
-            let mut sink = |frame: Bytes| tx.blocking_send(vec![Ok(Reply::Frame(frame))]).map_err(|_| Error::Canceled);
-            let (fragment, tenant, views, limits) = &*work;
-            let Some((pool, bytes_max, outage)) = cold else {
-                return run_fragment(fragment, tenant, views, limits, &mut sink).map(|()| ColdPart::default());
-            };
-            let parking = pool.parking(slot);
-            let ran = cold::run(&work, parking.clone(), bytes_max, outage, &mut sink);
-            parking.end();
-            ran
-        };
-        self.pool.run(&tenant, job).await.map_err(|error| match error {
-            PoolError::Full => {
+        let job = Job { work: work.clone(), cold, tx: tx.clone() };
+        let task = if small.is_some() { Task::SmallFragment } else { Task::Fragment };
+        match slots.run(payer, memory, task, move |turn| job.run(turn)).await {
+            Ok((part, frames)) => send_all(tx, frames).await.map(|()| part),
+            Err(Error::Overloaded { reason }) => {
                 let node = self.context.node_name(self.context.node_id());
-                Error::Overloaded { reason: format!("too many queries wait on node {node}: try again later") }
+                Err(Error::Overloaded { reason: format!("{reason} (node {node})") })
             }
-            PoolError::Broken(_) => Error::Execution { message: error.to_string() },
-        })?
+            Err(error) => Err(error),
+        }
+    }
+}
+
+async fn send_all(tx: &mpsc::Sender<Replies>, frames: Vec<Bytes>) -> Result<()> {
+    if frames.is_empty() {
+        return Ok(());
+    }
+    let replies: Replies = frames.into_iter().map(Reply::Frame).map(Ok).collect();
+    tx.send(replies).await.map_err(|_| Error::Canceled)
+}
+
+/// A fragment on a blocking thread.
+struct Job {
+    work: Arc<Work>,
+    /// With a tier: the bytes that it may fetch, and a known outage.
+    cold: Option<(u64, Option<String>)>,
+    tx: mpsc::Sender<Replies>,
+}
+
+impl Job {
+    /// Also returns the frames that it has not sent.
+    fn run(&self, turn: &Arc<Turn>) -> Option<Result<(ColdPart, Vec<Bytes>)>> {
+        if turn.is_trial() {
+            // An error of the query itself comes again in the second run.
+            return self.try_once(turn).ok().map(Ok);
+        }
+        let mut sink = |frame: Bytes| -> Result<()> {
+            let room = turn.wait_for_reader(self.work.3.stop.deadline, self.tx.reserve())?;
+            room.map_err(|_| Error::Canceled)?.send(vec![Ok(Reply::Frame(frame))]);
+            Ok(())
+        };
+        Some(self.scan(&self.work, turn, &mut sink).map(|part| (part, Vec::new())))
+    }
+
+    /// Sends nothing and has no helpers, so that a failure leaves no trace.
+    fn try_once(&self, turn: &Arc<Turn>) -> Result<(ColdPart, Vec<Bytes>)> {
+        let (fragment, tenant, views, limits) = &*self.work;
+        let alone = (fragment.clone(), tenant.clone(), views.clone(), limits.trying(limits.read_samples_max));
+        let (mut frames, mut bytes) = (Vec::new(), 0);
+        let part = self.scan(&alone, turn, &mut |frame: Bytes| {
+            bytes += frame.len();
+            frames.push(frame);
+            if bytes > HELD_BYTES_MAX { Err(Error::Canceled) } else { Ok(()) }
+        })?;
+        Ok((part, frames))
+    }
+
+    fn scan(&self, work: &Work, turn: &Arc<Turn>, sink: &mut Sink<'_>) -> Result<ColdPart> {
+        let (fragment, tenant, views, limits) = work;
+        match &self.cold {
+            Some((bytes_max, outage)) => cold::run(work, turn.clone(), *bytes_max, outage.clone(), sink),
+            None => run_fragment(fragment, tenant, views, limits, sink).map(|()| ColdPart::default()),
+        }
     }
 }

@@ -21,7 +21,7 @@ use trine_store::shard::ObjectSource;
 
 use self::cache::PageCache;
 use self::fetcher::Fetcher;
-pub(crate) use self::reader::{Failure, Place, QueryReader};
+pub(crate) use self::reader::{Failure, QueryReader};
 use self::remote::Remote;
 
 /// A node's access to the objects of its evicted blocks.

@@ -14,9 +14,6 @@ pub struct Pool {
 /// Why a job did not run to its end.
 #[derive(Debug, thiserror::Error)]
 pub enum PoolError {
-    /// Too many jobs wait already; this one was not begun.
-    #[error("too many jobs wait for a thread")]
-    Full,
     /// The job panicked or the runtime is stopping.
     #[error("pool job did not finish: {0}")]
     Broken(String),

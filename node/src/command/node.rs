@@ -6,11 +6,16 @@ use crate::config::flags::NodeFlags;
 use crate::error::{Error, io};
 use crate::{run, telemetry};
 
+/// The default of tokio. Paused queries get their threads on top, so they never hold up a write.
+const BLOCKING_THREADS: usize = 512;
+
 pub(crate) fn run(flags: &NodeFlags) -> Result<(), Error> {
     let mut config = Config::load(flags)?;
     let own = telemetry::init(&config.telemetry)?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
+        .max_blocking_threads(BLOCKING_THREADS + trine_query::slots::Slots::threads_max(cores))
         .thread_name("trine")
         .thread_stack_size(trine_query::depth::STACK_BYTES)
         .build()

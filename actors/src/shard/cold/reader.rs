@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 use trine_query::Error;
 use trine_query::cold::{self, ColdReader};
 use trine_query::completeness::Fetched;
+use trine_query::slots::Turn;
 use trine_query::stop::Stop;
 use trine_store::read_at::Unavailable;
 
@@ -27,6 +28,16 @@ pub(crate) trait Place: Send + Sync {
     /// Whether fragments have their bytes and wait for a turn.
     fn is_crowded(&self) -> bool {
         false
+    }
+}
+
+impl Place for Turn {
+    fn park(&self, wait: &mut dyn FnMut()) -> Result<(), Error> {
+        self.wait_for_bucket(wait)
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.has_cold_backlog()
     }
 }
 
@@ -101,7 +112,8 @@ impl QueryReader {
 
     /// Counts a request, unless it is beyond the limit.
     pub(super) fn admit(&self, bytes: u64) -> Result<(), Error> {
-        self.stop.check()?;
+        // The caller holds the requests of an object, which other queries read, too.
+        self.stop.check_without_pause()?;
         let mut fetched = lock(&self.fetched);
         if self.bytes_max > 0 && fetched.bytes + bytes > self.bytes_max {
             let mib = self.bytes_max >> 20;

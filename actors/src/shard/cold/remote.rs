@@ -106,7 +106,9 @@ impl Remote {
         let turn = self.cold.fetcher.turn(reader.as_deref(), range.end - range.start).await;
         let outcome = match self.outage() {
             Some(reason) => Outcome::Outage(reason),
-            None if reader.as_ref().is_some_and(|reader| reader.stop.check().is_err()) => Outcome::Skipped,
+            None if reader.as_ref().is_some_and(|reader| reader.stop.check_without_pause().is_err()) => {
+                Outcome::Skipped
+            }
             None => self.fetch(range).await,
         };
         tokio::task::spawn_blocking(move || {
@@ -195,7 +197,7 @@ impl Request {
             if let Some(outcome) = &*outcome {
                 return Ok(outcome.clone());
             }
-            reader.map_or(Ok(()), |reader| reader.stop.check())?;
+            reader.map_or(Ok(()), |reader| reader.stop.check_without_pause())?;
             outcome = self.ended.wait_timeout(outcome, STOP_CHECK).unwrap_or_else(PoisonError::into_inner).0;
         }
     }

@@ -21,7 +21,7 @@ const PAGES: u64 = 100;
 
 struct Unlimited;
 
-impl Place for Unlimited {
+impl reader::Place for Unlimited {
     fn park(&self, wait: &mut dyn FnMut()) -> Result<(), trine_query::Error> {
         wait();
         Ok(())

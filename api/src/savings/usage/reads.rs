@@ -41,7 +41,7 @@ impl Reads {
         let (mut loader, mut doubts) = (Loader::new(api, ctx, since_ms), Vec::new());
         // Memory comes first, because a node forgets a read only after it has stored it.
         let (node, tenant) = (api.clone(), ctx.tenant.clone());
-        let mut sheets = vec![off_thread(move || Ok(tell(&node, &tenant))).await?];
+        let mut sheets = vec![off_thread(ctx, move || Ok(tell(&node, &tenant))).await?];
         for (node, sheet) in api.usage().notes_of_others(&ctx.tenant).await {
             match sheet {
                 Some(sheet) => sheets.push(sheet),
