@@ -49,6 +49,11 @@ const METRICS: &[Metric<Snapshot>] = &[
         "Times that a query was refused memory, because the query or the node had reached its limit.",
         |s| s.query_refusals as f64,
     ),
+    Metric::counter(
+        "trine_query_memory_peaks_bytes_total",
+        "Sum of the peak memory of all queries that have ended, in bytes.",
+        |s| s.query_peaks_bytes as f64,
+    ),
     Metric::labelled(
         Counter,
         "trine_api_facts_total",

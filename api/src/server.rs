@@ -7,6 +7,8 @@ mod drain;
 pub(crate) mod grpc;
 mod listen;
 mod not_found;
+#[cfg(test)]
+mod tests;
 mod tls;
 
 use std::sync::Arc;

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{SplitSink, SplitStream};
-use futures::{SinkExt, StreamExt};
+use futures::{FutureExt, SinkExt, StreamExt};
 use http::HeaderMap;
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use trine_query::aside;
 use trine_query::fragment::Language;
 use trine_query::logql::{Arrival, Tail};
 
@@ -35,6 +36,8 @@ const ROUND: Duration = Duration::from_millis(25);
 /// Time for a round, so that a shard without a leader does not hold up the others. It doubles for a round that needs more.
 const ROUND_MS: i64 = 1000;
 const ROUND_MS_MAX: i64 = 32 * ROUND_MS;
+/// Lines that a round may handle on a thread of the runtime. It is less than for a query, because all tails get theirs at once.
+const INLINE_BYTES_MAX: u64 = 64 << 10;
 /// Time between two pings, and between two checks of the token.
 const PING: Duration = Duration::from_secs(1);
 const DURATION_MAX: Duration = Duration::from_secs(3600);
@@ -81,7 +84,7 @@ async fn accept(mut call: Call, form: frame::Form) -> Outcome {
         headers: call.headers,
         api: call.api,
         tenant: call.tenant,
-        backlog,
+        backlog: Arc::new(backlog),
         listed,
         connection,
         news: Notify::new(),
@@ -111,7 +114,7 @@ struct Follower {
     headers: HeaderMap,
     certified: Option<CertifiedNames>,
     form: frame::Form,
-    backlog: BacklogHandle,
+    backlog: Arc<BacklogHandle>,
     listed: Listed,
     connection: Option<Connection>,
     /// Wakes the sender after each round.
@@ -119,7 +122,7 @@ struct Follower {
 }
 
 impl Follower {
-    async fn run(&self, mut tail: Tail, socket: WebSocket, stopping: Option<Stopping>) {
+    async fn run(&self, tail: Tail, socket: WebSocket, stopping: Option<Stopping>) {
         let (mut sink, source) = socket.split();
         let stops = async {
             match stopping {
@@ -128,7 +131,7 @@ impl Follower {
             }
         };
         let reason = tokio::select! {
-            Err(error) = self.follow(&mut tail) => Some(error.to_string()),
+            Err(error) = self.follow(tail) => Some(error.to_string()),
             reason = self.send(&mut sink) => reason,
             Err(error) = self.watch_access() => Some(error.to_string()),
             error = self.listed.ended() => Some(error.to_string()),
@@ -152,18 +155,26 @@ impl Follower {
         }
     }
 
-    async fn follow(&self, tail: &mut Tail) -> Result<Infallible, trine_query::Error> {
+    async fn follow(&self, mut tail: Tail) -> Result<Infallible, trine_query::Error> {
         let selected = Arc::new(tail.selected_labels()?);
         let (mut rounds, mut round_ms) = (interval(ROUND), ROUND_MS);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
             let ctx = self.api.query_context(&self.tenant, Some(round_ms), false);
-            let take = |arrival| match arrival {
-                Arrival::Lines(lines) => self.backlog.add(lines, self.api.now_ns()),
-                Arrival::Gap => self.backlog.name_dropped(selected.clone(), self.api.now_ns()),
+            let (api, backlog, selected) = (self.api.clone(), self.backlog.clone(), selected.clone());
+            let round = async move {
+                let take = |arrival| match arrival {
+                    Arrival::Lines(lines) => backlog.add(lines, api.now_ns()),
+                    Arrival::Gap => backlog.name_dropped(selected.clone(), api.now_ns()),
+                };
+                aside::weigh_without_turn(aside::INLINE_BYTES_MAX.saturating_sub(INLINE_BYTES_MAX)).await;
+                let outcome = tail.round(&scatter_of(&api, &ctx.tenant), &ctx, take).await;
+                (tail, outcome)
             };
-            match tail.round(&scatter_of(&self.api, &self.tenant), &ctx, take).await {
+            let (followed, outcome) = aside::run(round.boxed()).await;
+            tail = followed;
+            match outcome {
                 Err(trine_query::Error::Timeout) if round_ms < ROUND_MS_MAX => round_ms *= 2,
                 Err(error) if !error.is_passing() => return Err(error),
                 _ => round_ms = ROUND_MS,

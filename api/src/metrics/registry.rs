@@ -58,6 +58,7 @@ pub(crate) struct Snapshot {
     pub(super) query_bytes: u64,
     pub(super) query_bytes_max: u64,
     pub(super) query_refusals: u64,
+    pub(super) query_peaks_bytes: u64,
 }
 
 impl Registry {
@@ -137,6 +138,7 @@ impl Registry {
             query_bytes: queries.held_bytes(),
             query_bytes_max: queries.bytes_max(),
             query_refusals: queries.refused_count(),
+            query_peaks_bytes: queries.peaks_bytes(),
         }
     }
 }

@@ -38,6 +38,8 @@ pub(crate) fn send(listed: Listed, connection: Option<Connection>, response: Res
     if response.body().is_end_stream() {
         return Ok(response);
     }
+    // The client can still get a refusal in place of a cut.
+    listed.memory().check_yield().map_err(trine_query::Error::from)?;
     let (parts, body) = response.into_parts();
     let length = body.size_hint().exact().or_else(|| parts.headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok());
     let mut held = listed.memory().open();
@@ -54,7 +56,7 @@ pub(crate) fn send(listed: Listed, connection: Option<Connection>, response: Res
         listed,
         waits: Waits::ForClient(Instant::now()),
         is_stalled: false,
-        busy: connection.as_ref().map(|connection| connection.activity().busy()),
+        _busy: connection.as_ref().map(|connection| connection.activity().busy()),
     };
     let (alive, gone) = oneshot::channel();
     let transfer = Arc::new(Transfer { state: Mutex::new(Ok(open)), connection, length, _alive: alive });
@@ -111,7 +113,7 @@ struct Open {
     listed: Listed,
     waits: Waits,
     is_stalled: bool,
-    busy: Option<Busy>,
+    _busy: Option<Busy>,
 }
 
 enum Waits {
@@ -131,7 +133,7 @@ impl Open {
         if self.is_stalled != is_stalled {
             self.is_stalled = is_stalled;
             self.listed.set_stalled(is_stalled);
-            self.busy = if is_stalled { None } else { connection.map(|connection| connection.activity().busy()) };
+            self._busy = if is_stalled { None } else { connection.map(|connection| connection.activity().busy()) };
         }
     }
 

@@ -149,10 +149,15 @@ async fn run_connection(
     stream.set_nodelay(true)?;
     let (wire, names) = match tls {
         None => (Wire::Plain(Socket::new(stream)), None),
-        Some(tls) => match tls.accept(stream).await? {
-            Some(accepted) => accepted,
-            None => return Ok(()),
-        },
+        Some(tls) => {
+            let silent = Activity::new();
+            let accepted = tokio::select! {
+                accepted = tls.accept(stream) => accepted?,
+                () = end.connections.displaces(&silent) => None,
+            };
+            let Some(accepted) = accepted else { return Ok(()) };
+            accepted
+        }
     };
     let is_encrypted = matches!(wire, Wire::Tls(_));
     let watched = Watched::new(wire);

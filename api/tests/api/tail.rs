@@ -165,3 +165,25 @@ async fn a_tail_ends_with_the_deletion_of_its_tenant() {
     let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail goes on") };
     assert!(close.reason.contains("is deleted"), "{close:?}");
 }
+
+#[tokio::test]
+async fn an_operator_sees_and_stops_a_tail() {
+    let served = Served::new().await;
+    let mut socket = served.open(TAIL, &enc(r#"{app="x"}"#), &[]).await.unwrap();
+    let listed = served.client.api.running().list();
+    assert_eq!((listed.len(), &*listed[0].language, &*listed[0].query), (1, "tail", r#"{app="x"}"#));
+    served.client.api.running().stop(&listed[0].id).unwrap();
+    let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail goes on") };
+    assert_eq!(&*close.reason, "an operator has stopped the query");
+}
+
+#[tokio::test]
+async fn a_route_without_a_query_text_is_listed_until_its_answer_is_gone() {
+    let client = Client::new();
+    let request = http::Request::get("/loki/api/v1/labels").body(axum::body::Body::empty()).unwrap();
+    let unread = tower::ServiceExt::oneshot(client.router.clone(), request).await.unwrap();
+    let listed = || client.api.running().list().into_iter().map(|query| query.query).collect::<Vec<_>>();
+    assert_eq!(listed(), ["loki_labels"]);
+    drop(unread);
+    assert!(listed().is_empty());
+}

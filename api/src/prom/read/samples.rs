@@ -1,6 +1,7 @@
 //! `prometheus.ReadResponse`: one message in a snappy block.
 use http::HeaderValue;
 use http::header::CONTENT_ENCODING;
+use trine_query::aside;
 use trine_query::memory::{Charge, hold};
 use trine_query::promql::{Found, SeriesRecords};
 use trine_query::scatter::QueryContext;
@@ -9,8 +10,11 @@ use trine_store::part::SampleKind;
 
 use super::stream::put_labels;
 use crate::error::ApiError;
-use crate::request::call::{Outcome, decode_off_thread};
+use crate::request::call::Outcome;
 use crate::request::reply;
+
+/// An encoded sample, at most.
+const SAMPLE_BYTES: u64 = 20;
 
 /// All results in the order of the queries.
 pub(super) async fn respond(ctx: &QueryContext, results: Vec<Found>, external: Vec<(String, String)>) -> Outcome {
@@ -18,10 +22,10 @@ pub(super) async fn respond(ctx: &QueryContext, results: Vec<Found>, external: V
         all.add_all(found.completeness.clone());
         all
     });
-    let (memory, records) = (ctx.memory.clone(), results.iter().map(|found| found.records_read).sum::<u64>());
-    let size = usize::try_from(records).unwrap_or(usize::MAX).saturating_mul(8);
-    let encoded = decode_off_thread(size, move || {
-        let mut held = memory.open();
+    let records = results.iter().map(|found| found.records_read).sum::<u64>();
+    aside::weigh(ctx, records.saturating_mul(SAMPLE_BYTES)).await?;
+    let encoded = {
+        let mut held = ctx.memory.open();
         let mut message = Vec::new();
         for found in results {
             let result = result(&found, &external, &mut held)?;
@@ -33,9 +37,8 @@ pub(super) async fn respond(ctx: &QueryContext, results: Vec<Found>, external: V
         held.add(block as u64).map_err(trine_query::Error::from)?;
         snap::raw::Encoder::new()
             .compress_vec(&message)
-            .map_err(|e| ApiError::Internal(format!("compress an answer of {} bytes: {e}", message.len())))
-    })
-    .await?;
+            .map_err(|e| ApiError::Internal(format!("compress an answer of {} bytes: {e}", message.len())))?
+    };
     let body = hold(&ctx.memory, encoded.into()).map_err(trine_query::Error::from)?;
     let mut response = reply::with_type(http::StatusCode::OK, "application/x-protobuf", body);
     response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("snappy"));
@@ -47,6 +50,7 @@ fn result(found: &Found, external: &[(String, String)], held: &mut Charge) -> Re
     let (mut times, mut values) = (Vec::new(), Vec::new());
     let before = held.bytes();
     for series in &found.series {
+        aside::check()?;
         let one = time_series(series, external, (&mut times, &mut values))?;
         out.push(0x0a);
         put_bytes(&mut out, &one);

@@ -3,8 +3,9 @@ use std::vec::IntoIter;
 
 use axum::body::Body;
 use bytes::Bytes;
-use futures::stream;
+use futures::{FutureExt, StreamExt, stream};
 use trine_protocol::remote_read::Chunk;
+use trine_query::aside;
 use trine_query::memory::{Account, hold};
 use trine_query::promql::{Found, SeriesRecords};
 use trine_query::scatter::{Completeness, QueryContext};
@@ -25,16 +26,15 @@ pub(super) fn respond(ctx: &QueryContext, results: Vec<Found>, external: Vec<(St
     let mut completeness = Completeness::default();
     results.iter().for_each(|found| completeness.add_all(found.completeness.clone()));
     let frames = Frames { query: 0, results: results.into_iter(), open: None, external, memory: ctx.memory.clone() };
-    let body = stream::try_unfold(frames, |frames| async move {
-        // Encoding a megabyte takes milliseconds: not on a thread that answers requests.
-        let made = tokio::task::spawn_blocking(move || {
-            let mut frames = frames;
-            let batch = frames.batch();
-            (frames, batch)
-        });
-        let (frames, batch) = made.await.map_err(|e| ApiError::Internal(format!("remote read: {e}")))?;
-        Ok::<_, ApiError>(batch?.map(|bytes| (bytes, frames)))
-    });
+    let next = |(mut frames, ctx): (Frames, QueryContext)| {
+        let encode = async move {
+            // Encoding a megabyte takes milliseconds: not on a thread that answers requests.
+            aside::leave(&ctx).await?;
+            Ok::<_, ApiError>(frames.batch()?.map(|bytes| (bytes, (frames, ctx))))
+        };
+        aside::run(encode.boxed())
+    };
+    let body = stream::try_unfold((frames, ctx.clone()), next).fuse();
     let response = reply::with_type(http::StatusCode::OK, CONTENT_TYPE, Body::from_stream(body));
     Ok(reply::complete(response, &completeness))
 }
