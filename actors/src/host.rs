@@ -15,3 +15,4 @@ pub mod slowness;
 #[cfg(debug_assertions)]
 pub mod virtual_host;
 pub mod watchdog;
+pub(crate) mod write_reserves;

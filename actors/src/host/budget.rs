@@ -9,6 +9,8 @@ use trine_query::memory::QueryMemory;
 use trine_store::fair::Limit;
 use trine_store::tsdb::BlockCache;
 
+use super::write_reserves::WriteReserves;
+
 /// Shares of the budget, in bytes. One place, so that they add up.
 ///
 /// A reserve admits small tenants to a full pool (ADR 0067). Reserves, `rule_queries` and `tails` shrink no other share.
@@ -18,6 +20,7 @@ pub struct Shares {
     /// Parts between their decoding and their acknowledgement.
     pub inflight: u64,
     /// Active series of all shards, from feature level 3 on. Their samples get half as much again as they take.
+    /// Their reserve is part of that half.
     pub series: u64,
     /// Everything else in the open heads of all shards before they are sealed.
     pub heads_soft: u64,
@@ -61,15 +64,13 @@ pub struct Shares {
     pub rule_queries: u64,
     /// Lines of tails that wait for their clients, with frames and socket buffers.
     pub tails: u64,
-    /// Reserve beyond `series`.
-    pub series_reserve: u64,
     /// Reserve beyond `query`.
     pub query_reserve: u64,
     /// Reserve beyond `rule_queries`.
     pub rule_queries_reserve: u64,
     /// Reserve beyond `rules`.
     pub rules_reserve: u64,
-    /// Reserve beyond `generator`.
+    /// Estimate of the memory that many tenants take beyond `generator`. Apply derives its bounds from that share.
     pub generator_reserve: u64,
     /// Reserve beyond `tails`.
     pub tails_reserve: u64,
@@ -103,18 +104,17 @@ impl Shares {
             cold: budget_bytes / 32,
             rule_queries: budget_bytes / 5,
             tails: budget_bytes / 16,
-            series_reserve: budget_bytes / 32,
             query_reserve: budget_bytes / 10,
             rule_queries_reserve: budget_bytes / 20,
             rules_reserve: budget_bytes / 32,
-            generator_reserve: budget_bytes / 128,
+            generator_reserve: budget_bytes / 32,
             tails_reserve: budget_bytes / 64,
         }
     }
 
     /// Bytes of all pools that tenants share, if all are full and use their whole reserves. Series count with their samples.
     pub fn pools_bytes(&self) -> u64 {
-        let series = (self.series + self.series_reserve) / 2 * 3;
+        let series = self.series / 2 * 3;
         let queries = self.query + self.query_reserve + self.tails + self.tails_reserve;
         let rules = self.rule_queries + self.rule_queries_reserve + self.rules + self.rules_reserve;
         series + queries + rules + self.generator + self.generator_reserve
@@ -133,6 +133,7 @@ pub struct Budget {
     pub rules: QueryMemory,
     /// The cache of all blocks on the node.
     pub block_cache: Arc<BlockCache>,
+    pub(crate) write_reserves: WriteReserves,
     inflight: Arc<Semaphore>,
     seals: Arc<Semaphore>,
     heads_bytes: AtomicU64,
@@ -187,6 +188,7 @@ impl Budget {
             rule_queries: QueryMemory::for_rules(rule_queries, shares.rule_queries / QUERY_PART),
             rules: QueryMemory::shared(Limit { capacity: shares.rules, reserve: shares.rules_reserve }, shares.rules),
             block_cache: Arc::new(BlockCache::new(shares.block_cache as usize)),
+            write_reserves: WriteReserves::new(shares.inflight),
             inflight: Arc::new(Semaphore::new(permits)),
             seals: Arc::new(Semaphore::new(seal_permits(shares.seals) as usize)),
             heads_bytes: AtomicU64::new(0),

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use trine_raft::Group;
 use trine_store::entry::{SealReason, encode_register, encode_seal, encode_seal_rows};
+use trine_store::fair::Claim;
 use trine_store::model::Signal;
+use trine_store::part::PartHead;
 use trine_store::registers::{Register, RegisterChange, RegisterRefusal};
 use trine_store::shard::{BlockEntry, PartOutcome, ShardView};
 
@@ -46,7 +48,7 @@ pub(super) enum Work {
     Part {
         part: Bytes,
         done: oneshot::Sender<Result<PartOutcome, SubmitError>>,
-        _held: OwnedSemaphorePermit,
+        _held: PartRoom,
     },
     /// An entry without parts.
     Entry {
@@ -54,6 +56,13 @@ pub(super) enum Work {
         ends: Ends,
         done: oneshot::Sender<Result<Answered, SubmitError>>,
     },
+}
+
+/// The memory of a part in flight, until it is dropped.
+#[derive(Debug)]
+pub(super) enum PartRoom {
+    Share { _permit: OwnedSemaphorePermit },
+    Reserve { _claim: Claim },
 }
 
 /// The references that end once an entry is applied.
@@ -106,16 +115,32 @@ impl ShardHandle {
         if self.disk.is_full() {
             return Err(SubmitError::DiskFull { reason: self.disk.refuse() });
         }
-        if !self.budget.heads_have_room() {
-            return Err(SubmitError::Busy { what: "memory for unsealed data" });
-        }
-        let held = self.budget.try_inflight(part.len()).ok_or(SubmitError::Busy { what: "writes in flight" })?;
+        let held = self.room_for(&part)?;
         let (done, outcome) = oneshot::channel();
         let work = Work::Part { part, done, _held: held };
         self.work.try_send(work).map_err(|_| SubmitError::Busy { what: "queue of the shard" })?;
         let outcome = outcome.await.map_err(|_| stopped())??;
         self.observed.marks.released().await;
         Ok(outcome)
+    }
+
+    fn room_for(&self, part: &[u8]) -> Result<PartRoom, SubmitError> {
+        let reserves = &self.budget.write_reserves;
+        // The proposer refuses a part that cannot be read.
+        let tenant = || PartHead::decode(part).map_or("", |head| head.tenant);
+        let room = match self.budget.try_inflight(part.len()) {
+            Some(permit) => PartRoom::Share { _permit: permit },
+            None => {
+                let claim = reserves.try_inflight(tenant(), part.len());
+                PartRoom::Reserve { _claim: claim.ok_or(SubmitError::Busy { what: "writes in flight" })? }
+            }
+        };
+        if self.budget.heads_have_room() {
+            reserves.release_heads();
+        } else if !reserves.try_heads(tenant(), part.len()) {
+            return Err(SubmitError::Busy { what: "memory for unsealed data" });
+        }
+        Ok(room)
     }
 
     /// Proposes an entry without parts; returns its log index once it is applied. `ends_table` says that applying it

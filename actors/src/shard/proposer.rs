@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 use trine_raft::{Group, ProposeError, Proposed};
@@ -19,7 +19,7 @@ use trine_store::slots::{Share, SlotRange};
 
 use super::actor::Observed;
 use super::cutoffs::cutoffs_of;
-use super::handle::{Answered, Ends, SubmitError, Work};
+use super::handle::{Answered, Ends, PartRoom, SubmitError, Work};
 use super::reply::EntryReply;
 use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
@@ -45,7 +45,7 @@ struct Pending {
     done: oneshot::Sender<Result<PartOutcome, SubmitError>>,
     /// The facts that were left out of the part, and the former positions of its definitions.
     expired: Option<(Expired, Vec<u32>)>,
-    _held: OwnedSemaphorePermit,
+    _held: PartRoom,
 }
 
 impl Pending {
