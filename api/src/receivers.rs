@@ -24,7 +24,8 @@ use crate::error::{ApiError, Family};
 use crate::ingest::limits::Piece;
 use crate::ingest::refusals::Refusals;
 use crate::otlp::{self, Export};
-use crate::request::call::{Call, Outcome, decode_off_thread, ingest};
+use crate::request::call::{Call, Outcome, ingest};
+use crate::request::decode_turns::decode_in_turn;
 use crate::request::reply;
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::state::Api;
@@ -101,7 +102,7 @@ async fn store(
     convert: impl FnOnce(&[u8]) -> Result<Converted, ApiError> + Send + 'static,
 ) -> Result<(), ApiError> {
     let bytes_len = body.len();
-    let (request, refused) = decode_off_thread(bytes_len, move || convert(&body)).await?;
+    let (request, refused) = decode_in_turn(&tenant, bytes_len, move || convert(&body)).await?;
     otlp::store_traces(api, tenant, Export { request, refused, bytes_len, piece: Piece::First }, held)
         .await?
         .complete("spans")

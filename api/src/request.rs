@@ -4,6 +4,7 @@ mod blocked;
 pub(crate) mod call;
 pub(crate) mod completeness;
 pub(crate) mod connection;
+pub(crate) mod decode_turns;
 pub(crate) mod dropped;
 pub(crate) mod inner_queries;
 pub(crate) mod kept;

@@ -52,7 +52,13 @@ pub(crate) async fn read(
     let mut body = Limited::new(body, bytes_max);
     // The system gives memory to pages that are written to, so a length that is only announced costs nothing.
     let mut bytes = BytesMut::with_capacity(length.unwrap_or_default());
-    while let Some(frame) = tokio::time::timeout(FRAME_TIMEOUT, body.frame()).await.map_err(|_| stalled(bytes.len()))? {
+    loop {
+        let next = tokio::select! {
+            biased;
+            next = tokio::time::timeout(FRAME_TIMEOUT, body.frame()) => next,
+            refusal = held.yielded() => return Err(refusal),
+        };
+        let Some(frame) = next.map_err(|_| stalled(bytes.len()))? else { break };
         let Ok(data) = frame.map_err(|e| read_error(&*e))?.into_data() else { continue };
         let missing = (bytes.len() + data.len()).saturating_sub(reserved);
         if missing > 0 {
@@ -203,6 +209,17 @@ mod tests {
         let headers = HeaderMap::from_iter([(CONTENT_LENGTH, http::HeaderValue::from(2 << 20))]);
         let error = read(&headers, Body::empty(), 4 << 20, &budget).await.unwrap_err();
         assert!(matches!(error, ApiError::TooLarge(_)), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_upload_yields_to_a_small_tenant() {
+        let (budget, headers) = (Budget::new(1 << 20), HeaderMap::new());
+        let [busy, quiet] = ["busy", "quiet"].map(|tenant| budget.for_tenant(&tenant.into()));
+        let first = futures::stream::iter([Ok::<_, std::io::Error>(vec![0u8; 1 << 20])]);
+        let large = read(&headers, Body::from_stream(first.chain(futures::stream::pending())), 1 << 20, &busy);
+        let (large, small) = futures::future::join(large, read(&headers, Body::from("abc"), 1 << 20, &quiet)).await;
+        assert!(matches!(large, Err(ApiError::Busy { .. })) && small.is_ok(), "{large:?} {small:?}");
+        assert_eq!(budget.used_bytes(), ARRIVE_BYTES);
     }
 
     /// One byte after each pause, for ever.

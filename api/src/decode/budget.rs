@@ -1,13 +1,15 @@
 //! The byte budget of request bodies in flight. Decoders are refused at once; a body that arrives waits a moment for room.
+//!
+//! Tenants share it (ADR 0067). A request that must yield is refused at its next step, and its client repeats it.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use trine_store::fair::{Claim, Limit, Pool, Verdict};
 
 use crate::error::ApiError;
 
-/// Granularity of the budget, so that a semaphore's u32 can count any memory.
+/// Granularity of the budget.
 const UNIT_BYTES: usize = 1024;
 /// Longest wait of a request for room. Most peaks are over by then, and clients need not repeat the request.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,45 +21,61 @@ const RETRY_AFTER_S: u64 = 5;
 /// Bytes that bodies may take at once, compressed and decoded.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget {
-    units: Arc<Semaphore>,
+    units: Pool,
     units_max: usize,
+    /// Requests whose tenant is not known yet share the empty name.
+    tenant: Arc<str>,
 }
 
 /// Bytes held until dropped.
 #[derive(Debug)]
 pub(crate) struct Held {
     budget: Budget,
-    permits: OwnedSemaphorePermit,
+    request: Arc<Holder>,
+    own: usize,
     /// Units that the same request holds beside these.
     beside: usize,
-    /// Time for which the request has waited for room, in ms.
-    waited: Arc<AtomicU64>,
 }
 
-fn units_of(bytes: usize) -> u32 {
-    u32::try_from(bytes.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX)
+/// One request in the budget.
+#[derive(Debug)]
+struct Holder {
+    claim: Claim,
+    /// Time for which the request has waited for room.
+    waited_ms: AtomicU64,
+}
+
+fn units_of(bytes: usize) -> usize {
+    bytes.div_ceil(UNIT_BYTES)
+}
+
+fn busy() -> ApiError {
+    ApiError::Busy { retry_after_s: RETRY_AFTER_S }
 }
 
 impl Budget {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        let units_max = bytes_max.div_ceil(UNIT_BYTES).min(Semaphore::MAX_PERMITS);
-        Self { units: Arc::new(Semaphore::new(units_max)), units_max }
+        let units_max = units_of(bytes_max);
+        let units = Pool::new(Limit { capacity: units_max as u64, reserve: units_max as u64 / 8 });
+        Self { units, units_max, tenant: Arc::default() }
+    }
+
+    /// The same budget for the requests of a tenant.
+    pub(crate) fn for_tenant(&self, tenant: &Arc<str>) -> Self {
+        Self { units: self.units.clone(), units_max: self.units_max, tenant: tenant.clone() }
     }
 
     /// Takes `bytes` now or refuses: for a while, or for good when the whole budget would not do.
     pub(crate) fn take(&self, bytes: usize) -> Result<Held, ApiError> {
-        self.check(bytes)?;
-        Ok(Held { budget: self.clone(), permits: self.permits(bytes)?, beside: 0, waited: Arc::default() })
-    }
-
-    fn permits(&self, bytes: usize) -> Result<OwnedSemaphorePermit, ApiError> {
-        let permits = Arc::clone(&self.units).try_acquire_many_owned(units_of(bytes));
-        permits.map_err(|_| ApiError::Busy { retry_after_s: RETRY_AFTER_S })
+        let request = Arc::new(Holder { claim: self.units.claim(&self.tenant), waited_ms: AtomicU64::new(0) });
+        let mut held = Held { budget: self.clone(), request, own: 0, beside: 0 };
+        held.grow(bytes)?;
+        Ok(held)
     }
 
     /// Fails if `bytes` never fit.
     pub(crate) fn check(&self, bytes: usize) -> Result<(), ApiError> {
-        if units_of(bytes) as usize > self.units_max { Err(self.too_large()) } else { Ok(()) }
+        if units_of(bytes) > self.units_max { Err(self.too_large()) } else { Ok(()) }
     }
 
     fn too_large(&self) -> ApiError {
@@ -69,28 +87,33 @@ impl Budget {
 
     /// Bytes taken now.
     pub(crate) fn used_bytes(&self) -> usize {
-        (self.units_max - self.units.available_permits()) * UNIT_BYTES
+        self.units.total() as usize * UNIT_BYTES
     }
 }
 
 impl Held {
     fn units(&self) -> usize {
-        self.permits.num_permits() + self.beside
+        self.own + self.beside
     }
 
     /// Nothing yet, for a part of the same request that ends earlier.
     pub(crate) fn beside(&self) -> Self {
-        let empty = Arc::clone(&self.budget.units).try_acquire_many_owned(0);
-        let permits = empty.expect("a semaphore that is never closed always gives no permits");
-        Self { budget: self.budget.clone(), permits, beside: self.units(), waited: Arc::clone(&self.waited) }
+        Self { budget: self.budget.clone(), request: self.request.clone(), own: 0, beside: self.units() }
+    }
+
+    /// Returns the refusal once a smaller tenant needs the room.
+    pub(crate) async fn yielded(&self) -> ApiError {
+        std::future::poll_fn(|context| self.request.claim.poll_yield(context)).await;
+        busy()
     }
 
     /// Takes `bytes` more, for what a body decodes to.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), ApiError> {
-        if self.units() + units_of(bytes) as usize > self.budget.units_max {
+        if self.units() + units_of(bytes) > self.budget.units_max {
             return Err(self.budget.too_large());
         }
-        self.permits.merge(self.budget.permits(bytes)?);
+        self.request.claim.take(units_of(bytes) as u64).map_err(|_| busy())?;
+        self.own += units_of(bytes);
         Ok(())
     }
 
@@ -106,26 +129,37 @@ impl Held {
     }
 
     /// Waits up to [`ROOM_TIMEOUT`] in all for room that leaves `spare` units, or as many as a request of this size can leave.
+    /// A tenant below an equal share need not leave any.
     async fn grow_soon(&mut self, bytes: usize, spare: usize) -> Result<(), ApiError> {
-        let wanted = self.units() + units_of(bytes) as usize;
+        let wanted = self.units() + units_of(bytes);
         let Some(left) = self.budget.units_max.checked_sub(wanted) else { return Err(self.budget.too_large()) };
-        let free = units_of(bytes) as usize + spare.min(left);
+        let limit = Limit { capacity: (self.budget.units_max - spare.min(left)) as u64, reserve: 0 };
         loop {
-            if self.budget.units.available_permits() >= free {
+            if self.request.claim.must_yield() {
+                return Err(busy());
+            }
+            if limit.judge(self.request.claim.standing(), units_of(bytes) as u64) != Verdict::OverShare {
                 match self.grow(bytes) {
                     Err(ApiError::Busy { .. }) => {}
                     done => return done,
                 }
             }
-            if self.waited.load(Ordering::Relaxed) >= ROOM_TIMEOUT.as_millis() as u64 {
+            if self.request.waited_ms.load(Ordering::Relaxed) >= ROOM_TIMEOUT.as_millis() as u64 {
                 // A request that holds nearly everything will hardly find more room later.
                 let is_large = self.units() > self.budget.units_max / 8 * 7;
-                let busy = ApiError::Busy { retry_after_s: RETRY_AFTER_S };
-                return Err(if is_large { self.budget.too_large() } else { busy });
+                return Err(if is_large { self.budget.too_large() } else { busy() });
             }
-            // The semaphore's own queue would keep what is freed from those that do not wait.
+            // A queue would keep what is freed from those that do not wait.
             tokio::time::sleep(ROOM_LOOK).await;
-            self.waited.fetch_add(ROOM_LOOK.as_millis() as u64, Ordering::Relaxed);
+            self.request.waited_ms.fetch_add(ROOM_LOOK.as_millis() as u64, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        if self.own > 0 {
+            self.request.claim.give(self.own as u64);
         }
     }
 }

@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, PoisonError};
 
-use xxhash_rust::xxh3::xxh3_128;
+use trine_store::fair::{Limit, Standing, Verdict};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::decode::histogram::{Histogram, Side, coarser};
 
-/// Series that a node adds up at a time.
+/// Series that a node adds up at a time. Small tenants have a reserve beyond it (ADR 0067).
 const SERIES_MAX: usize = 200_000;
 /// A series that got nothing for this long is forgotten when there are too many, ms.
 const STALE_MS: i64 = 5 * 60 * 1000;
@@ -73,15 +74,39 @@ struct Table {
     states: HashMap<u128, State>,
     /// Estimated memory of `states`.
     bytes: usize,
+    /// By [`tenant_of`].
+    tenants: HashMap<u32, Used>,
     swept_ms: i64,
 }
 
+/// One tenant's part of the table.
+#[derive(Clone, Copy, Debug, Default)]
+struct Used {
+    series: usize,
+    bytes: usize,
+}
+
 impl Table {
+    /// Whether the tenant of a series may have more of something that all tenants have a `total` of.
+    fn admits(&self, id: u128, total: usize, capacity: usize, own: fn(&Used) -> usize) -> bool {
+        let used = self.tenants.get(&tenant_of(id)).map_or(0, own) as u64;
+        let tenants = self.tenants.len() as u64 + u64::from(used == 0);
+        // A sum cannot yield, so all that a tenant has may be a loan.
+        let standing = Standing { total: total as u64, tenants, used, borrowed: used };
+        let limit = Limit { capacity: capacity as u64, reserve: capacity as u64 / 4 };
+        matches!(limit.judge(standing, 1), Verdict::Fits | Verdict::Borrows)
+    }
+
     /// Forgets stale series, unless it has just done so.
     fn sweep(&mut self, now_ms: i64) {
         if now_ms.abs_diff(self.swept_ms) >= SWEEP_EVERY_MS {
             self.states.retain(|_, state| now_ms.saturating_sub(state.received_ms) <= STALE_MS);
-            self.bytes = self.states.values().map(|state| state.sum.bytes()).sum();
+            self.tenants.clear();
+            for (id, state) in &self.states {
+                let used = self.tenants.entry(tenant_of(*id)).or_default();
+                *used = Used { series: used.series + 1, bytes: used.bytes + state.sum.bytes() };
+            }
+            self.bytes = self.tenants.values().map(|used| used.bytes).sum();
             self.swept_ms = now_ms;
         }
     }
@@ -105,11 +130,16 @@ fn id_of(tenant: &str, key: &[u8]) -> u128 {
     name.extend_from_slice(tenant.as_bytes());
     name.push(0);
     name.extend_from_slice(key);
-    xxh3_128(&name)
+    (xxh3_128(&name) << 32) | u128::from(xxh3_64(tenant.as_bytes()) as u32)
+}
+
+/// A hash of the tenant of a series. It is part of the id, so that it takes no memory.
+fn tenant_of(id: u128) -> u32 {
+    id as u32
 }
 
 impl Deltas {
-    /// The sums exceed `bytes_max` by the buckets of one point at most.
+    /// The sums of one tenant exceed `bytes_max` by the buckets of one point at most.
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self { table: Mutex::default(), bytes_max }
     }
@@ -174,19 +204,21 @@ impl Deltas {
         if table.bytes >= bytes_max || (is_crowded && !table.states.contains_key(&id)) {
             table.sweep(received_ms);
         }
-        let Table { states, bytes, .. } = &mut *table;
-        if is_crowded && !states.contains_key(&id) {
-            if states.len() >= SERIES_MAX {
+        if is_crowded && !table.states.contains_key(&id) {
+            if !table.admits(id, table.states.len(), SERIES_MAX, |used| used.series) {
                 return Err(Refused::TooMany);
             }
-            if *bytes >= new_bytes_max {
+            if !table.admits(id, table.bytes, new_bytes_max, |used| used.bytes) {
                 return Err(Refused::Memory { bytes_max });
             }
         }
-        let is_full = *bytes >= bytes_max;
+        let is_full = table.bytes >= bytes_max && !table.admits(id, table.bytes, bytes_max, |used| used.bytes);
+        let Table { states, bytes, tenants, .. } = &mut *table;
         let state = states.entry(id).or_insert_with(|| {
             let sum = empty();
             *bytes += sum.bytes();
+            let used = tenants.entry(tenant_of(id)).or_default();
+            *used = Used { series: used.series + 1, bytes: used.bytes + sum.bytes() };
             State { last_ms: i64::MIN, received_ms, sum }
         });
         if time_ms < state.last_ms {
@@ -202,7 +234,11 @@ impl Deltas {
             state.sum = before;
             return Err(Refused::Memory { bytes_max });
         }
-        *bytes = *bytes - bytes_before + state.sum.bytes();
+        if state.sum.bytes() != bytes_before {
+            for bytes in [bytes, &mut tenants.entry(tenant_of(id)).or_default().bytes] {
+                *bytes = *bytes - bytes_before + state.sum.bytes();
+            }
+        }
         (state.last_ms, state.received_ms) = (time_ms, received_ms);
         Ok(updated)
     }
@@ -276,6 +312,17 @@ mod tests {
         assert_eq!((sum.schema, sum.count_int, sum.sum, sum.time_ms), (2, 8, 2.0, 20));
         let counts: Vec<(i64, i64)> = sum.positive.by_index().into_iter().filter(|(_, n)| *n > 0).collect();
         assert_eq!(counts, [(1, 7), (9, 1)]);
+    }
+
+    #[test]
+    fn a_small_tenant_gets_sums_beside_floods() {
+        let deltas = Deltas::new(800 * SERIES_BYTES);
+        let send = |tenant: &str, count: u32| {
+            (0..count).filter(|n| deltas.add(tenant, &n.to_le_bytes(), (1, 1), 1.0).is_ok()).count()
+        };
+        assert_eq!(send("a", 1000), 700);
+        assert!(send("b", 1000) + send("c", 1000) < 175);
+        assert_eq!((send("quiet", 10), send("a", 1000)), (10, 700));
     }
 
     #[test]

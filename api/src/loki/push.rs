@@ -15,7 +15,8 @@ use crate::ingest::limits;
 use crate::ingest::limits::Piece;
 use crate::ingest::log_entries::{Collector, Entries, EntryLimits, not_settled, write};
 use crate::otlp;
-use crate::request::call::{Call, Outcome, decode_off_thread};
+use crate::request::call::{Call, Outcome};
+use crate::request::decode_turns::decode_in_turn;
 use crate::request::reply;
 use crate::state::Api;
 
@@ -91,7 +92,7 @@ impl Push {
         let mut tries = 0;
         let (mut entries, held) = loop {
             let push = self.clone();
-            let (entries, kept) = decode_off_thread(self.body.len(), move || push.decode(held)).await?;
+            let (entries, kept) = decode_in_turn(&self.tenant, self.body.len(), move || push.decode(held)).await?;
             let Some(time_ns) = entries.unsettled_ns else { break (entries, kept) };
             tries += 1;
             if tries > SETTLE_TRIES {

@@ -17,7 +17,7 @@ use crate::ingest::log_entries::{self, EntryLimits};
 use crate::ingest::refusals::{INVALID, Partial, Refusals, Stored};
 use crate::ingest::write_limits::{WriteLimits, expired_before_ms};
 use crate::metrics::TenantCount;
-use crate::request::call::decode_off_thread;
+use crate::request::decode_turns::decode_in_turn;
 use crate::state::Api;
 
 /// A decoded request, and the facts that were left out of it because they cannot be read.
@@ -42,7 +42,7 @@ pub(crate) async fn traces(
     let (decoder, owner) = (api.clone(), Arc::clone(&tenant));
     let spans = request.spans_count() as u64 + refused.facts;
     api.registry().count_tenant(&tenant, TenantCount { spans, ..TenantCount::default() });
-    let decoded = decode_off_thread(bytes_len, move || {
+    let decoded = decode_in_turn(&owner, bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
         let expired = expired_before_ms(decoder.retention_ms(&tenant, Signal::Traces), decoder.expiry_now_ms());
         let oldest_ms = expired.max(decoder.ingest().kept_from_ms(&tenant, Signal::Traces));
@@ -82,7 +82,7 @@ pub(super) async fn logs(
         api.settle(time_ns).await?;
     }
     let limits = limits(api);
-    let (mut entries, held) = decode_off_thread(bytes_len, move || {
+    let (mut entries, held) = decode_in_turn(&owner, bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
         let entries = logs::decode(&tenant, request, refused, &limits, &shard_of, &mut held)?;
         Ok((entries, held))
@@ -173,7 +173,7 @@ pub(super) async fn metrics(
     limits::check_rate(api, &tenant, (Signal::Metrics, piece))?;
     let (decoder, owner) = (api.clone(), Arc::clone(&tenant));
     let limits = WriteLimits::of_tenant(api, &owner);
-    let (mut points, held) = decode_off_thread(bytes_len, move || {
+    let (mut points, held) = decode_in_turn(&owner, bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
         let rules = metrics::Rules { config: &decoder.config().otlp, deltas: decoder.deltas() };
         let points = metrics::decode(&tenant, &request, refused, &limits, &rules, &shard_of, &mut held)?;

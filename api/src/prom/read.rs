@@ -33,7 +33,7 @@ pub(super) async fn read(call: Call) -> Outcome {
 async fn answer(call: &Call, listed: &Listed) -> Outcome {
     listed.hold(call.api.remote_reads().take(&call.tenant).await);
     let (body, bytes_max) = (call.body.clone(), call.api.config().form_bytes_max);
-    let mut held = call.api.budget().take(0)?;
+    let mut held = call.held.beside();
     let request = decode_off_thread(body.len(), move || {
         let message = snappy::decode_block(&body, bytes_max, &mut held)?;
         ReadRequest::decode(&message)

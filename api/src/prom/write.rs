@@ -19,7 +19,8 @@ use crate::ingest::limits;
 use crate::ingest::limits::Piece;
 use crate::ingest::refusals::Refusals;
 use crate::ingest::write_limits::WriteLimits;
-use crate::request::call::{Call, Outcome, decode_off_thread};
+use crate::request::call::{Call, Outcome};
+use crate::request::decode_turns::decode_in_turn;
 use crate::request::reply;
 use crate::state::Api;
 
@@ -155,7 +156,7 @@ async fn admit(api: &Api, tenant: &str, body: Bytes, mut held: Held, version: Ve
     }
     let bytes_max = api.config().remote_write_decoded_bytes_max;
     let names = ha.clone();
-    let (message, pair, held) = decode_off_thread(body.len(), move || {
+    let (message, pair, held) = decode_in_turn(tenant, body.len(), move || {
         let message = snappy::decode_block(&body, bytes_max, &mut held)?;
         // As when it is decoded: a slice for each symbol.
         held.grow(if version == Version::V2 { 8 * message.len() } else { 0 })?;
@@ -198,7 +199,7 @@ async fn store_v2(call: Call, flavor: Flavor) -> Outcome {
         Admitted::No(response, counts) => return Ok(with_counts(response, counts)),
     };
     let (decoder_api, owner) = (api.clone(), Arc::clone(&tenant));
-    let decoded = decode_off_thread(body.len(), move || {
+    let decoded = decode_in_turn(&owner, body.len(), move || {
         let decoded = body.read(&decoder_api, &mut held, |message, held| {
             // Symbols are a slice each, which may be more than their bytes.
             held.grow(8 * message.len())?;
@@ -267,7 +268,7 @@ async fn store_v1(call: Call, flavor: Flavor) -> Outcome {
         Admitted::No(response, _) => return Ok(response),
     };
     let (decoder_api, decoder_tenant) = (api.clone(), Arc::clone(&tenant));
-    let (mut decoded, held) = decode_off_thread(body.len(), move || {
+    let (mut decoded, held) = decode_in_turn(&tenant, body.len(), move || {
         let shard_of = |slot: Slot| decoder_api.shard_of(slot);
         let cache = decoder_api.series_cache();
         let context = Context { tenant: &decoder_tenant, limits: &limits, shard_of: &shard_of, cache };

@@ -37,7 +37,7 @@ const NO_CACHE: &str = "nocache";
 /// Parameter of queries that are to tell what they cost.
 pub(crate) const STATS: &str = "stats";
 /// Bodies above this are decoded on the blocking pool instead of an HTTP thread.
-const DECODE_INLINE_BYTES_MAX: usize = 64 << 10;
+pub(super) const DECODE_INLINE_BYTES_MAX: usize = 64 << 10;
 /// Delay of the answer to a tenant over its limit. A client that ignores `Retry-After` would otherwise send its body again
 /// at once, and take the CPU of other tenants.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
@@ -363,9 +363,9 @@ async fn accept_query(api: &Api, path: &RawPathParams, request: Request, operati
     let tenant = tenants_of(&parts.headers, api.config().require_tenant, operation)?;
     api.check_not_deleted(&tenant)?;
     let (form_body, mut held) = if form {
-        body::read(&parts.headers, inner, limit, api.budget()).await?
+        body::read(&parts.headers, inner, limit, &api.budget().for_tenant(&tenant)).await?
     } else {
-        (Bytes::new(), api.budget().take(0)?)
+        (Bytes::new(), api.budget().for_tenant(&tenant).take(0)?)
     };
     held.grow(Params::decoded_bytes(&form_body, &uri))?;
     let params = Params::parse(&form_body, &uri)?;
@@ -385,7 +385,7 @@ async fn accept_body(
     api.check_ready()?;
     let tenant = tenants_of(&parts.headers, api.config().require_tenant, operation)?;
     api.check_not_deleted(&tenant)?;
-    let (body, held) = body::read(&parts.headers, inner, bytes_max, api.budget()).await?;
+    let (body, held) = body::read(&parts.headers, inner, bytes_max, &api.budget().for_tenant(&tenant)).await?;
     api.registry().count_body(body.len());
     let (headers, path) = (parts.headers, pairs(path));
     Ok(Call { api: api.clone(), tenant, headers, extensions: parts.extensions, params, path, body, held })

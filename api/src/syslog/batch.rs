@@ -90,7 +90,7 @@ impl Batch {
         // Each of the two writes may have to wait for its slots first.
         for _ in 0..4 {
             let (batch, own_api, own_tenant) = (self.clone(), api.clone(), tenant.clone());
-            let mut held = api.budget().take(self.bytes())?;
+            let mut held = api.budget().for_tenant(&tenant).take(self.bytes())?;
             let known = cutoffs_ns.clone();
             let decode = move || Ok((batch.entries(&own_api, &own_tenant, &known, &mut held)?, held));
             let (entries, _held) = decode_off_thread(self.bytes(), decode).await?;

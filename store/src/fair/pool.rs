@@ -325,6 +325,13 @@ impl Claim {
         }
     }
 
+    /// The pool and the claim's tenant now, to judge a request by a lower limit.
+    pub fn standing(&self) -> Standing {
+        let state = self.pool.lock();
+        let (used, borrowed) = state.tenants.get(&self.tenant).map_or((0, 0), |tenant| (tenant.used, tenant.borrowed));
+        Standing { total: state.total, tenants: state.users + u64::from(used == 0), used, borrowed }
+    }
+
     /// The pool of the claim.
     pub fn pool(&self) -> &Pool {
         &self.pool
