@@ -8,6 +8,7 @@ mod line;
 mod logfmt;
 mod parser;
 mod pattern;
+mod pool;
 mod required;
 mod selector;
 mod template;

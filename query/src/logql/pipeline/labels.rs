@@ -4,19 +4,12 @@
 use trine_store::model::Labels;
 
 use super::super::answer::LogEntry;
+use super::pool::{Pool, Slot};
 use super::{ERROR_DETAILS_LABEL, ERROR_LABEL};
 use crate::memory::{Account, Charge, Exceeded};
 
 /// Suffix of a parsed label whose name the stream or the structured metadata already has.
 pub(super) const EXTRACTED: &str = "_extracted";
-
-#[derive(Clone, Debug, Default)]
-struct Slot {
-    name: String,
-    value: String,
-    /// Found by a parser under this very name.
-    by_parser: bool,
-}
 
 /// Reused from entry to entry; strings keep their allocations.
 #[derive(Debug)]
@@ -27,69 +20,15 @@ pub(in super::super) struct EntryLabels {
     /// For the line that a stage has rendered.
     line: Charge,
     /// Names that the stream and the metadata no longer have.
-    deleted: Vec<String>,
+    deleted: Pool,
     /// Names that stages made and removed again.
-    dropped: Vec<String>,
+    dropped: Pool,
     error: Option<&'static str>,
     error_details: String,
     /// A filter has looked for the error, and the entry has passed.
     error_is_wanted: bool,
     /// Scratch for names with the suffix of a clash.
     suffixed: String,
-}
-
-/// A list of slots whose strings outlive [`Pool::clear`].
-#[derive(Debug)]
-struct Pool {
-    slots: Vec<Slot>,
-    len: usize,
-    /// For the slots and what their strings have room for.
-    held: Charge,
-    /// A label that the account had no room for; the entry lacks it.
-    refused: Option<Exceeded>,
-}
-
-impl Pool {
-    fn new(memory: &Account) -> Self {
-        Self { slots: Vec::new(), len: 0, held: memory.open(), refused: None }
-    }
-
-    fn iter(&self) -> impl Iterator<Item = &Slot> {
-        self.slots[..self.len].iter()
-    }
-
-    fn find(&self, name: &str) -> Option<usize> {
-        self.iter().position(|s| s.name == name)
-    }
-
-    fn push(&mut self, name: &str, value: &str, by_parser: bool) {
-        let (room, new) = match self.slots.get(self.len) {
-            Some(slot) => ((slot.name.capacity(), slot.value.capacity()), 0),
-            None => ((0, 0), size_of::<Slot>()),
-        };
-        let grows = name.len().saturating_sub(room.0) + value.len().saturating_sub(room.1) + new;
-        if grows > 0
-            && let Err(exceeded) = self.held.add(grows as u64)
-        {
-            self.refused = Some(exceeded);
-            return;
-        }
-        if self.len == self.slots.len() {
-            self.slots.push(Slot::default());
-        }
-        let slot = &mut self.slots[self.len];
-        slot.name.clear();
-        slot.name.push_str(name);
-        slot.value.clear();
-        slot.value.push_str(value);
-        slot.by_parser = by_parser;
-        self.len += 1;
-    }
-
-    fn remove(&mut self, at: usize) {
-        self.slots[at..self.len].rotate_left(1);
-        self.len -= 1;
-    }
 }
 
 impl EntryLabels {
@@ -100,8 +39,8 @@ impl EntryLabels {
             metadata: Pool::new(memory),
             parsed: Pool::new(memory),
             line: memory.open(),
-            deleted: Vec::new(),
-            dropped: Vec::new(),
+            deleted: Pool::new(memory),
+            dropped: Pool::new(memory),
             error: None,
             error_details: String::new(),
             error_is_wanted: false,
@@ -111,7 +50,12 @@ impl EntryLabels {
 
     /// [`Exceeded`] once a label did not fit.
     pub(super) fn check(&self) -> Result<(), Exceeded> {
-        self.metadata.refused.or(self.parsed.refused).map_or(Ok(()), Err)
+        self.metadata
+            .refused
+            .or(self.parsed.refused)
+            .or(self.deleted.refused)
+            .or(self.dropped.refused)
+            .map_or(Ok(()), Err)
     }
 
     /// The charge of the line that a stage has rendered in place of the entry's.
@@ -134,8 +78,8 @@ impl EntryLabels {
 
     /// Starts another entry of the stream.
     pub(in super::super) fn begin_entry(&mut self) {
-        self.metadata.len = 0;
-        self.parsed.len = 0;
+        self.metadata.clear();
+        self.parsed.clear();
         self.deleted.clear();
         self.dropped.clear();
         self.error = None;
@@ -166,7 +110,7 @@ impl EntryLabels {
 
     /// The visible value of a label.
     pub(in super::super) fn get(&self, name: &str) -> Option<&str> {
-        if let Some(slot) = self.parsed.iter().find(|s| s.name == name) {
+        if let Some(slot) = self.parsed.get(name) {
             return Some(&slot.value);
         }
         if name == ERROR_LABEL {
@@ -178,7 +122,7 @@ impl EntryLabels {
         if self.is_deleted(name) {
             return None;
         }
-        let metadata = self.metadata.iter().find(|s| s.name == name).map(|s| s.value.as_str());
+        let metadata = self.metadata.get(name).map(|s| s.value.as_str());
         metadata.or_else(|| self.stream.get(name))
     }
 
@@ -190,11 +134,11 @@ impl EntryLabels {
     /// Whether a parser has found the label under this name. One of the stream or the metadata does not count, because the line
     /// may have the name, too.
     pub(super) fn is_parsed(&self, name: &str) -> bool {
-        self.parsed.find(name).is_some_and(|at| self.parsed.slots[at].by_parser)
+        self.parsed.get(name).is_some_and(|slot| slot.by_parser)
     }
 
     fn is_deleted(&self, name: &str) -> bool {
-        self.deleted.iter().any(|d| d == name)
+        self.deleted.find(name).is_some()
     }
 
     fn base_has(&self, name: &str) -> bool {
@@ -213,28 +157,30 @@ impl EntryLabels {
     /// Sets a label that a parser finds, unless a stage has set or removed it before. It gets a suffix when the entry came with
     /// the name.
     pub(super) fn set_parsed(&mut self, name: &str, value: &str) {
-        let is_free = |labels: &Self, name: &str| {
-            labels.parsed.find(name).is_none() && !labels.dropped.iter().any(|dropped| dropped == name)
-        };
+        let is_free =
+            |labels: &mut Self, name: &str| labels.parsed.find(name).is_none() && labels.dropped.find(name).is_none();
         self.set_found(name, value, is_free);
     }
 
     /// Sets a label that a parser was asked for by name, whatever stages before have done to it.
     pub(super) fn set_listed(&mut self, name: &str, value: &str) {
-        self.set_found(name, value, |_, _| true);
+        self.set_found(name, value, |labels, name| {
+            if let Some(at) = labels.parsed.find(name) {
+                labels.parsed.remove(at);
+            }
+            true
+        });
     }
 
-    fn set_found(&mut self, name: &str, value: &str, may_set: impl Fn(&Self, &str) -> bool) {
+    /// `claim` gets the final name, and returns whether that name is free now.
+    fn set_found(&mut self, name: &str, value: &str, claim: impl Fn(&mut Self, &str) -> bool) {
         if name.is_empty() {
             return;
         }
         let mut suffixed = std::mem::take(&mut self.suffixed);
         let clashes = self.base_has(name);
         let name = if clashes { with_suffix(name, &mut suffixed) } else { name };
-        if may_set(self, name) {
-            if let Some(at) = self.parsed.find(name) {
-                self.parsed.remove(at);
-            }
+        if claim(self, name) {
             if value.contains(char::REPLACEMENT_CHARACTER) {
                 self.parsed.push(name, &value.replace(char::REPLACEMENT_CHARACTER, " "), !clashes);
             } else {
@@ -260,10 +206,10 @@ impl EntryLabels {
         }
         if let Some(at) = self.parsed.find(name) {
             self.parsed.remove(at);
-            self.dropped.push(name.to_owned());
+            self.dropped.push(name, "", false);
         }
         if self.base_has(name) && !self.is_deleted(name) {
-            self.deleted.push(name.to_owned());
+            self.deleted.push(name, "", false);
         }
     }
 

@@ -275,3 +275,19 @@ proptest::proptest! {
         }
     }
 }
+
+#[test]
+fn stages_read_lines_of_ten_thousand_keys() {
+    let members: Vec<String> = (0..10_000).map(|n| format!(r#""k{n}":"{n}""#)).collect();
+    let json = format!(r#"{{{},"k7":"again","level":"warn","_entry":"inner"}}"#, members.join(","));
+    let pairs: Vec<String> = (0..10_000).map(|n| format!("k{n}={n}")).collect();
+    let logfmt = pairs.join(" ") + " k7=again level=warn";
+    for (parser, line) in [("json", &json), ("logfmt", &logfmt), ("unpack", &json)] {
+        // The second parser must not bring back a label that was dropped.
+        let stages = format!(
+            "| {parser} | drop k8 | label_format last=k9999 | keep app, level, trace_id, k7, k8, last, level_extracted \
+             | {parser} | drop __error__ | line_format `x`"
+        );
+        assert_eq!(run(&stages, line), "x [k7=7,last=9999,level_extracted=warn]", "{parser}");
+    }
+}
