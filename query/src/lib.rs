@@ -39,6 +39,7 @@ pub mod helpers;
 pub mod keep;
 pub mod logql;
 pub mod memory;
+mod pace;
 pub mod panics;
 mod parallel;
 pub mod promql;

@@ -7,11 +7,13 @@ use super::excerpts::Excerpts;
 use super::metadata::Metadata;
 use crate::error::Result;
 use crate::logql::pipeline::{EntryLabels, Pipeline};
+use crate::pace::LinePace;
+use crate::stop::Stop;
 
 /// Removes the lines that `filter` drops, as far as columns tell. Returns the lines that are known to pass.
 ///
 /// `filter` comes from [`Pipeline::field_filter`].
-pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<Option<Mask>> {
+pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask, stop: &Stop) -> Result<Option<Mask>> {
     let Some(parser) = filter.sole_parser().filter(|_| !mask.is_empty()) else { return Ok(None) };
     let Some(excerpts) = Excerpts::of(chunk, parser, mask)? else { return Ok(None) };
     let metadata = Metadata::of(chunk, filter.wanted());
@@ -19,6 +21,7 @@ pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask) -
     let (ids, count) = excerpts.ids(groups);
 
     let mut labels = EntryLabels::new(chunk.columns().memory());
+    let mut pace = LinePace::new(stop);
     let mut excerpt = String::new();
     let mut passed = Mask::none(chunk.columns().rows());
     // For each group: the stretch for which it was evaluated last, and the verdict.
@@ -30,8 +33,9 @@ pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask) -
         excerpts.covered.iter_in(stretch.positions.clone()).try_for_each(|position| -> Result<()> {
             let known = &mut known[ids[position as usize] as usize];
             if known.0 != at {
-                metadata.begin_entry(chunk, position, &mut labels)?;
+                let metadata_bytes = metadata.begin_entry(chunk, position, &mut labels)?;
                 let mut line = Cow::Borrowed(excerpts.write(position, &mut excerpt));
+                pace.line(line.len() + metadata_bytes as usize)?;
                 *known = (at, filter.process(&mut line, &mut labels, 0)?);
             }
             if known.1 {

@@ -22,6 +22,7 @@ use crate::logql::fragment::{Ask, encode_request};
 use crate::logql::parser::{check_storable, parse, parse_log};
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
 use crate::memory::Account;
+use crate::pace::LinePace;
 
 /// The inner query of the filter. It only names the set, and never runs.
 const KEPT: &str = "kept";
@@ -92,12 +93,13 @@ impl Search<'_> {
 
     fn copy(&self, shard: usize, chunk: &LogChunk<'_>, parts: &mut Parts<'_, '_>) -> Result<()> {
         let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
-        self.selector.narrow(chunk, &mut mask)?;
+        self.selector.narrow(chunk, &mut mask, &self.limits.stop)?;
         if mask.is_empty() {
             return Ok(());
         }
         chunk.load_lines(&mask)?;
         self.hidden.drop(shard, chunk, &mut mask)?;
+        let mut pace = LinePace::new(&self.limits.stop);
         let pipeline = &self.selector.pipeline;
         let (metadata, mut labels) = (Metadata::of(chunk, pipeline.wanted()), EntryLabels::new(&self.limits.memory));
         for stretch in chunk.stretches().iter().filter(|stretch| mask.count_in(stretch.positions.clone()) > 0) {
@@ -107,7 +109,9 @@ impl Search<'_> {
             for position in mask.iter_in(stretch.positions.clone()) {
                 metadata.begin_entry(chunk, position, &mut labels)?;
                 let row = chunk.row(position)?;
-                if pipeline.process(&mut text_of(row.body()?), &mut labels, row.time_ns())? {
+                let mut line = text_of(row.body()?);
+                pace.line(line.len())?;
+                if pipeline.process(&mut line, &mut labels, row.time_ns())? {
                     parts.push(slot, row)?;
                 }
             }

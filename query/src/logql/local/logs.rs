@@ -22,9 +22,8 @@ use crate::logql::answer::{Direction, stream_order};
 use crate::logql::fragment::{Cost, LogsAsk};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
+use crate::pace::LinePace;
 
-/// Lines between two looks at the clock.
-const LINES_PER_CHECK: usize = 256;
 /// Bits of an entry's place among equal times that count the lines of a shard.
 const ARRIVAL_BITS: u32 = 48;
 
@@ -118,7 +117,7 @@ impl ChunkJob for Search {
                 Direction::Forward => chunk.positions_in(i64::MIN, (!least).saturating_add(1))?,
             };
             lane.cost.add(cost_of(chunk, &mask, true));
-            self.selector.narrow(chunk, &mut mask)?;
+            self.selector.narrow(chunk, &mut mask, &self.limits.stop)?;
             if !mask.is_empty() {
                 chunk.drop_repeats(&mut mask)?;
                 self.hidden.drop(shard, chunk, &mut mask)?;
@@ -139,6 +138,7 @@ impl Search {
             lines.extend(mask.iter_in(stretch.positions.clone()).map(ranked));
         }
         lines.sort_unstable_by_key(|line| Reverse(line.0));
+        let mut pace = LinePace::new(&self.limits.stop);
         let mut orders = vec![None; stretches.len()];
         for (nth, (rank, position, number)) in lines.into_iter().enumerate() {
             // The order among entries of one time is known only once all of them are there.
@@ -148,15 +148,13 @@ impl Search {
             if nth == 0 {
                 chunk.load_lines(mask)?;
             }
-            if nth % LINES_PER_CHECK == LINES_PER_CHECK - 1 {
-                self.limits.stop.check()?;
-            }
             let Some(stream) = chunk.stream(&stretches[number as usize]).labels() else { continue };
             let (row, labels) = (chunk.row(position)?, &mut lane.labels);
             labels.begin_stream(stream);
             labels.begin_entry();
             lane.cost.structured_metadata_bytes += push_all(row, labels)?;
             let mut line = text_of(row.body()?);
+            pace.line(line.len())?;
             if self.selector.pipeline.process(&mut line, labels, row.time_ns())? {
                 lane.cost.post_filter_lines += 1;
                 let order = *orders[number as usize].get_or_insert_with(|| stream_order(stream));

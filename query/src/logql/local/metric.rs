@@ -51,7 +51,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &MetricAsk) -> Result<()> {
     let mut table = counting.table();
     rounds::run(counting, (job.shards, &scan), limits, |lane| {
         job.cost.add(lane.cost);
-        table.absorb(lane.table)
+        table.absorb(lane.table, &limits.stop)
     })?;
     table.send(&mut job.replies)
 }
@@ -95,7 +95,7 @@ impl ChunkJob for Counting {
             if !segments.is_empty() {
                 let tally = self.tally((shard, chunk), mask, &segments, &mut lane.sampler)?;
                 lane.cost.add(tally.cost);
-                lane.table.add(&tally, &segments)?;
+                lane.table.add(&tally, &segments, &self.limits.stop)?;
             }
         }
         Ok(())

@@ -19,6 +19,7 @@ use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{Pattern, Wanted, text_of};
 use crate::logql::templates::{SAMPLE_BYTES, shape, start_of};
 use crate::memory::Charge;
+use crate::pace::LinePace;
 
 /// Samples of one thread, and of one node. They fill at most one frame.
 const SAMPLES_MAX: usize = 2000;
@@ -181,9 +182,11 @@ impl Search {
         let number_at = |position: u32| templates.lines()[position as usize] as usize;
         let mut lines = vec![0; templates.count() as usize];
         mask.iter().for_each(|position| lines[number_at(position)] += 1);
+        let mut pace = LinePace::new(&self.limits.stop);
         let mut found = vec![None; lines.len()];
         for (number, lines) in lines.into_iter().enumerate().filter(|(_, lines)| *lines > 0) {
             let template = templates.get(number as u32);
+            pace.line(template.text.len())?;
             found[number] = lane.patterns_of(template, &self.set)?;
             if found[number].as_deref() == Some(&[]) {
                 lane.sample(&text_of(template.text), lines)?;
@@ -218,12 +221,14 @@ impl ChunkJob for Search {
         chunk.drop_repeats(&mut mask)?;
         self.hidden.drop(shard, chunk, &mut mask)?;
         self.take_templates(chunk, &mut mask, lane)?;
+        let mut pace = LinePace::new(&self.limits.stop);
         let mut found = Vec::new();
         for stretch in chunk.stretches() {
             let stride = if self.is_first_look { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };
             for position in mask.iter_in(stretch.positions.clone()).step_by(stride) {
                 let row = chunk.row(position)?;
                 let line = text_of(row.body()?);
+                pace.line(line.len())?;
                 self.set.matching(&line, &mut found);
                 match found.is_empty() {
                     true => lane.sample(&line, stride as u64)?,

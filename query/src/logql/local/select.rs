@@ -11,6 +11,8 @@ use crate::logql::fragment::Cost;
 use crate::logql::metadata_name;
 use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels, required_sets, stored_sets};
 use crate::memory::Account;
+use crate::pace::LinePace;
+use crate::stop::Stop;
 
 /// A pipeline that is split into conditions on columns and the stages that see the remaining lines.
 pub(super) struct Selector {
@@ -80,7 +82,7 @@ impl Selector {
     }
 
     /// Removes lines that cannot pass. The pipeline may drop more.
-    pub(super) fn narrow(&self, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+    pub(super) fn narrow(&self, chunk: &LogChunk<'_>, mask: &mut Mask, stop: &Stop) -> Result<()> {
         self.required_sets.iter().try_for_each(|set| set.narrow(chunk, mask))?;
         let columns = if self.required.is_empty() { Vec::new() } else { chunk.metadata_columns() };
         let mut in_lines = Vec::new();
@@ -101,9 +103,13 @@ impl Selector {
             }
         }
         self.sets.iter().try_for_each(|filter| retain_in_set(filter, chunk, mask))?;
-        self.filters.iter().try_for_each(|filter| retain_passing(filter, chunk, mask))?;
-        let passed =
-            self.field_filter.as_ref().map(|filter| field_filter::narrow(filter, chunk, mask)).transpose()?.flatten();
+        self.filters.iter().try_for_each(|filter| retain_passing(filter, chunk, mask, stop))?;
+        let passed = self
+            .field_filter
+            .as_ref()
+            .map(|filter| field_filter::narrow(filter, chunk, mask, stop))
+            .transpose()?
+            .flatten();
         // Lines that have passed by their columns need not be read.
         passed.iter().for_each(|passed| mask.subtract(passed));
         in_lines.into_iter().try_for_each(|required| retain_with_value(chunk, mask, &required.values))?;
@@ -119,14 +125,19 @@ pub(super) fn scan_of(tenant: &str, matchers: &[Matcher], range: (i64, i64), mem
 }
 
 /// Keeps the lines that pass a filter. Lines are read only if their template does not decide.
-fn retain_passing(filter: &LineMatcher, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+fn retain_passing(filter: &LineMatcher, chunk: &LogChunk<'_>, mask: &mut Mask, stop: &Stop) -> Result<()> {
+    if mask.is_empty() {
+        return Ok(());
+    }
+    stop.check()?;
+    let mut pace = LinePace::new(stop);
     let mut open = mask.clone();
-    if !mask.is_empty()
-        && let Some(templates) = chunk.templates()?
-    {
+    if let Some(templates) = chunk.templates()? {
         let mut answers = vec![None; templates.count() as usize];
         for number in mask.ids(templates.lines(), templates.count()).iter() {
-            answers[number as usize] = filter.keeps_all(templates.get(number));
+            let template = templates.get(number);
+            pace.line(template.text.len())?;
+            answers[number as usize] = filter.keeps_all(template);
         }
         let answer = |position: u32| answers[templates.lines()[position as usize] as usize];
         mask.retain(|position| answer(position) != Some(false));
@@ -140,7 +151,18 @@ fn retain_passing(filter: &LineMatcher, chunk: &LogChunk<'_>, mask: &mut Mask) -
     } else {
         mask.clear();
     }
-    chunk.retain_lines(&mut open, |line| filter.keeps_bytes(line))?;
+    if filter.is_fast() {
+        chunk.retain_lines(&mut open, |line| filter.keeps_bytes(line))?;
+    } else {
+        let mut checked: Result<()> = Ok(());
+        chunk.retain_lines(&mut open, |line| {
+            if checked.is_ok() {
+                checked = pace.line(line.len());
+            }
+            checked.is_ok() && filter.keeps_bytes(line)
+        })?;
+        checked?;
+    }
     mask.add(&open);
     Ok(())
 }

@@ -14,6 +14,8 @@ use crate::logql::fragment::{Arrived, Reply, TailAsk};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
 use crate::memory::Charge;
+use crate::pace::LinePace;
+use crate::stop::Stop;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &TailAsk) -> Result<()> {
     let mut selector = None;
@@ -54,7 +56,7 @@ fn follow(
         (Framer::default(), EntryLabels::new(&limits.memory), limits.memory.open());
     for at in positions.partition_point(|position| Some(*position) <= frame.after)..positions.len() {
         limits.stop.check()?;
-        evaluate((selector, &hidden), &chunks.chunk(at)?, &mut labels, (&mut framer, &mut held))?;
+        evaluate((selector, &hidden), &chunks.chunk(at)?, &mut labels, (&mut framer, &mut held), &limits.stop)?;
         if framer.is_full() && positions.get(at + 1).is_some_and(|next| *next > positions[at]) {
             let full = Arrived { through: positions[at], entries: Some(framer.take()), ..frame.clone() };
             (frame.after, frame.has_gap) = (Some(full.through), false);
@@ -69,11 +71,13 @@ fn evaluate(
     chunk: &LogChunk<'_>,
     labels: &mut EntryLabels,
     (framer, held): (&mut Framer, &mut Charge),
+    stop: &Stop,
 ) -> Result<()> {
     let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
-    selector.narrow(chunk, &mut mask)?;
+    selector.narrow(chunk, &mut mask, stop)?;
     chunk.drop_repeats(&mut mask)?;
     hidden.drop(0, chunk, &mut mask)?;
+    let mut pace = LinePace::new(stop);
     for stretch in chunk.stretches() {
         let Some(stream) = chunk.stream(stretch).labels() else { continue };
         for position in mask.iter_in(stretch.positions.clone()) {
@@ -82,6 +86,7 @@ fn evaluate(
             labels.begin_entry();
             push_all(row, labels)?;
             let mut line = text_of(row.body()?);
+            pace.line(line.len())?;
             if selector.pipeline.process(&mut line, labels, row.time_ns())? {
                 let left = labels.changed_stream().unwrap_or_else(|| stream.clone());
                 framer.push(left, labels.to_entry(row.time_ns(), &line));

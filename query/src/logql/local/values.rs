@@ -12,9 +12,7 @@ use crate::fragment::set::ValueSet;
 use crate::logql::fragment::{FRAME_BYTES, Reply, Texts, ValuesAsk};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
-
-/// Lines between two looks at the clock.
-const LINES_PER_CHECK: usize = 256;
+use crate::pace::LinePace;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &ValuesAsk) -> Result<()> {
     let (limits, range) = (job.replies.limits(), (ask.start_ns, ask.end_ns));
@@ -60,7 +58,7 @@ impl ChunkJob for Search {
     fn take(&self, shard: usize, chunk: &LogChunk<'_>, found: &mut ValueSet) -> Result<()> {
         if chunk.may_have_needles()? {
             let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
-            self.selector.narrow(chunk, &mut mask)?;
+            self.selector.narrow(chunk, &mut mask, &self.limits.stop)?;
             if !mask.is_empty() {
                 self.hidden.drop(shard, chunk, &mut mask)?;
                 self.evaluate(chunk, &mask, found)?;
@@ -77,6 +75,7 @@ impl Search {
         let groups = if reads_lines { chunk.load_lines(mask).map(|()| None)? } else { metadata.groups(chunk)? };
         // Lines of one stream with equal metadata give the same value. This has the last stretch of each such group.
         let mut seen = vec![usize::MAX; groups.as_ref().map_or(0, |groups| groups.count as usize)];
+        let mut pace = LinePace::new(&self.limits.stop);
         let mut labels = EntryLabels::new(&self.limits.memory);
         for (at, stretch) in chunk.stretches().iter().enumerate() {
             let Some(stream) = chunk.stream(stretch).labels() else { continue };
@@ -87,15 +86,13 @@ impl Search {
                 group.is_none_or(|group| std::mem::replace(&mut seen[group], at) != at)
             };
             let count = if !reads_lines && metadata.is_empty() { 1 } else { usize::MAX };
-            for (nth, position) in mask.iter_in(stretch.positions.clone()).take(count).filter(is_new).enumerate() {
-                if nth.is_multiple_of(LINES_PER_CHECK) {
-                    self.limits.stop.check()?;
-                }
-                metadata.begin_entry(chunk, position, &mut labels)?;
+            for position in mask.iter_in(stretch.positions.clone()).take(count).filter(is_new) {
+                let metadata_bytes = metadata.begin_entry(chunk, position, &mut labels)?;
                 let (mut line, time_ns) = match reads_lines.then(|| chunk.row(position)).transpose()? {
                     Some(row) => (text_of(row.body()?), row.time_ns()),
                     None => ("".into(), 0),
                 };
+                pace.line(line.len() + metadata_bytes as usize)?;
                 if pipeline.process(&mut line, &mut labels, time_ns)? {
                     found.insert(labels.first_of(&self.ask.labels))?;
                 }

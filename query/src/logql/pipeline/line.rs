@@ -70,6 +70,11 @@ impl LineMatcher {
         self.is_literal
     }
 
+    /// Whether the filter reads a whole chunk within a few milliseconds.
+    pub(in super::super) fn is_fast(&self) -> bool {
+        self.is_literal && self.terms.len() <= 4
+    }
+
     /// Sets of literals. Each stored line that passes has a literal of every set.
     pub(in super::super) fn needles(&self) -> Vec<Vec<Vec<u8>>> {
         self.needles_by(Term::needles)

@@ -9,6 +9,7 @@ use crate::logql::local::reply::Replies;
 use crate::logql::plan::{Grid, StateKind};
 use crate::logql::state::{Cells, SAMPLE_BYTES, SeriesState};
 use crate::memory::{Account, Charge};
+use crate::stop::Stop;
 
 pub(super) struct Table {
     kind: StateKind,
@@ -25,24 +26,33 @@ impl Table {
         Self { kind, grid, positions: HashMap::new(), states: Vec::new(), cells: Cells::default(), held: memory.open() }
     }
 
-    pub(super) fn add(&mut self, tally: &Tally, segments: &[Segment]) -> Result<()> {
-        let positions: Vec<usize> = tally.series.iter().map(|key| self.position(key)).collect::<Result<_>>()?;
+    pub(super) fn add(&mut self, tally: &Tally, segments: &[Segment], stop: &Stop) -> Result<()> {
+        let mut check = stop.paced();
+        let mut positions = Vec::with_capacity(tally.series.len());
+        for key in &tally.series {
+            check(self.grid.steps)?;
+            positions.push(self.position(key)?);
+        }
         if self.kind == StateKind::Samples {
             self.hold_samples(tally.cells.len())?;
         }
         for (series, segment, part) in &tally.cells {
+            // A long range adds a cell to every step.
+            check(self.grid.steps / 8)?;
             self.states[positions[*series as usize]].add(segments[*segment as usize].steps, part);
         }
         Ok(())
     }
 
     /// Adds the table of another thread.
-    pub(super) fn absorb(&mut self, mut other: Self) -> Result<()> {
+    pub(super) fn absorb(&mut self, mut other: Self, stop: &Stop) -> Result<()> {
         if self.states.is_empty() {
             *self = other;
             return Ok(());
         }
+        let mut check = stop.paced();
         for (key, at) in other.positions {
+            check(self.grid.steps + key.len())?;
             let state = std::mem::replace(&mut other.states[at], SeriesState::new(self.kind, 0));
             // The other table gives back what this one takes.
             other.held.sub(self.weight(&key) + state.samples_count() as u64 * SAMPLE_BYTES);

@@ -18,10 +18,9 @@ use crate::logql::local::select::cost_of;
 use crate::logql::pipeline::text_of;
 use crate::logql::plan::StateKind;
 use crate::logql::state::Part;
+use crate::pace::LinePace;
 use crate::stop::Stop;
 
-/// Lines between two looks at the clock.
-const LINES_PER_CHECK: u32 = 256;
 /// Bytes of a series in a tally besides its labels.
 const SERIES_BYTES: usize = 96;
 
@@ -57,7 +56,7 @@ pub(super) struct Tallying<'a, 'c> {
     numbers: HashMap<Vec<u8>, u32>,
     /// For each series: position of its latest cell.
     latest: Vec<usize>,
-    evaluated: u32,
+    pace: LinePace<'a>,
 }
 
 impl<'a, 'c> Tallying<'a, 'c> {
@@ -81,13 +80,13 @@ impl<'a, 'c> Tallying<'a, 'c> {
             tally,
             numbers: HashMap::new(),
             latest: Vec::new(),
-            evaluated: 0,
+            pace: LinePace::new(stop),
         }
     }
 
     pub(super) fn run(mut self, mut mask: Mask, segments: &[Segment]) -> Result<Tally> {
         self.tally.cost = cost_of(self.chunk, &mask, self.sampling.reads_lines());
-        self.sampling.selector.narrow(self.chunk, &mut mask)?;
+        self.sampling.selector.narrow(self.chunk, &mut mask, self.stop)?;
         if mask.is_empty() {
             return Ok(self.tally);
         }
@@ -163,10 +162,6 @@ impl<'a, 'c> Tallying<'a, 'c> {
 
     /// Runs the pipeline over one line.
     fn evaluate(&mut self, position: u32) -> Result<Outcome> {
-        self.evaluated += 1;
-        if self.evaluated.is_multiple_of(LINES_PER_CHECK) {
-            self.stop.check()?;
-        }
         let metadata_bytes = self.metadata.begin_entry(self.chunk, position, &mut self.sampler.labels)?;
         self.tally.cost.structured_metadata_bytes += metadata_bytes;
         let (line, time_ns) = match &self.fields {
@@ -178,6 +173,7 @@ impl<'a, 'c> Tallying<'a, 'c> {
             }
             _ => (Cow::Borrowed(""), 0),
         };
+        self.pace.line(line.len() + metadata_bytes as usize)?;
         let Some(value) = self.sampler.sample(self.sampling, line, time_ns)? else { return Ok(None) };
         let key = self.sampler.series(self.sampling)?;
         let series = match self.numbers.entry_ref(key) {
