@@ -1,6 +1,7 @@
 //! Whole queries over shards in memory: several nodes, several shards a node.
 mod agreement;
 mod columns;
+mod deleted;
 mod fields;
 mod memory;
 mod sets;

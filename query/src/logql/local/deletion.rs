@@ -54,12 +54,17 @@ impl Deletion {
 
     /// Whether the query finds a line of one of its streams. `labels` is room to work in.
     pub(super) fn has_line(&self, row: Row<'_>, labels: &mut EntryLabels) -> Result<bool> {
-        let (Some(pipeline), Some(stream)) = (&self.pipeline, row.stream().labels()) else { return Ok(true) };
-        labels.begin_stream(stream);
-        labels.begin_entry();
-        push_all(row, labels)?;
-        Ok(pipeline.process(&mut text_of(row.body()?), labels, row.time_ns())?)
+        self.pipeline.as_ref().map_or(Ok(true), |pipeline| passes(pipeline, row, labels))
     }
+}
+
+/// Runs a pipeline over a stored line, and leaves the line's labels in `labels`.
+pub(super) fn passes(pipeline: &Pipeline, row: Row<'_>, labels: &mut EntryLabels) -> Result<bool> {
+    let Some(stream) = row.stream().labels() else { return Ok(true) };
+    labels.begin_stream(stream);
+    labels.begin_entry();
+    push_all(row, labels)?;
+    Ok(pipeline.process(&mut text_of(row.body()?), labels, row.time_ns())?)
 }
 
 /// Checks the query of a new request. Returns whether it has more than a selector.

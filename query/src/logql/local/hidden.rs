@@ -1,4 +1,7 @@
 //! Lines that are still stored and must not be seen: deleted ones, and those that a rule for their stream has expired.
+mod outline;
+mod sieve;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -7,21 +10,21 @@ use trine_store::limits::StreamCutoffs;
 use trine_store::rows::{LogChunk, Mask, RowScan, StreamStats, Stretch};
 use trine_store::shard::ShardView;
 
-use super::deletion::Deletion;
+use self::sieve::{Sieve, Sifting};
 use crate::cold;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
-use crate::logql::pipeline::EntryLabels;
 
 /// The hidden lines of one tenant and time range, for each shard of a fragment.
 pub(super) struct Hidden {
     shards: Vec<InShard>,
+    sieve: Sieve,
     limits: FragmentLimits,
 }
 
 struct InShard {
-    /// Requests with their first and last time.
-    deletions: Vec<(i64, i64, Arc<Deletion>)>,
+    /// The first and last time of each request, and its number in the sieve.
+    deletions: Vec<(i64, i64, usize)>,
     cutoffs: Option<StreamCutoffs>,
     /// Blocks have lines of other shards. Chunks leave them out, but the sizes in directories count them.
     is_shared: bool,
@@ -34,24 +37,26 @@ impl Hidden {
         range: (i64, i64),
         limits: &FragmentLimits,
     ) -> Result<Self> {
-        let mut compiled: HashMap<u64, Arc<Deletion>> = HashMap::new();
-        let mut of_shard = |view: &Arc<ShardView>| {
+        let mut numbers: HashMap<u64, usize> = HashMap::new();
+        let mut queries: Vec<&str> = Vec::new();
+        let mut in_shards = Vec::with_capacity(shards.len());
+        for view in shards {
             let mut deletions = Vec::new();
             let all = view.logs.tombstones(tenant).map(|tombstone| &tombstone.delete);
             for delete in all.filter(|delete| delete.overlaps(range)) {
-                if !compiled.contains_key(&delete.id) {
-                    limits.stop.check()?;
-                    compiled.insert(delete.id, Arc::new(Deletion::compile(&delete.query)?));
+                let number = *numbers.entry(delete.id).or_insert(queries.len());
+                if number == queries.len() {
+                    queries.push(&delete.query);
                 }
-                deletions.push((delete.min_ns, delete.max_ns, compiled[&delete.id].clone()));
+                deletions.push((delete.min_ns, delete.max_ns, number));
             }
-            Ok(InShard {
+            in_shards.push(InShard {
                 deletions,
                 cutoffs: view.logs.hidden.ages.of(tenant, range.0),
                 is_shared: view.logs.shared().is_some(),
-            })
-        };
-        Ok(Self { shards: shards.iter().map(&mut of_shard).collect::<Result<_>>()?, limits: limits.clone() })
+            });
+        }
+        Ok(Self { shards: in_shards, sieve: Sieve::new(&queries, &limits.stop)?, limits: limits.clone() })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -64,26 +69,26 @@ impl Hidden {
         if deletions.is_empty() && cutoffs.is_none() {
             return Ok(());
         }
-        let mut room = EntryLabels::new(&self.limits.memory);
+        let mut sifting = Sifting::new(&self.sieve, &self.limits);
         for stretch in chunk.stretches() {
             let Some(labels) = chunk.stream(stretch).labels() else { continue };
             if let Some(cutoffs) = cutoffs.as_ref().filter(|all| stretch.first_ns < all.greatest_ns()) {
                 let last_ns = cutoffs.of(labels).saturating_sub(1);
                 between(chunk, stretch, (i64::MIN, last_ns))?.for_each(|position| mask.remove(position));
             }
-            for (min_ns, max_ns, deletion) in deletions {
+            for (min_ns, max_ns, number) in deletions {
+                let deletion = &self.sieve.deletions[*number];
                 if *max_ns < stretch.first_ns || stretch.last_ns < *min_ns || !deletion.has_stream(labels) {
                     continue;
                 }
-                self.limits.stop.check()?;
-                for position in between(chunk, stretch, (*min_ns, *max_ns))? {
-                    if mask.contains(position)
-                        && (!deletion.reads_lines() || deletion.has_line(chunk.row(position)?, &mut room)?)
-                    {
-                        mask.remove(position);
-                    }
+                let positions = between(chunk, stretch, (*min_ns, *max_ns))?;
+                if deletion.reads_lines() {
+                    sifting.reach[*number] = positions;
+                } else {
+                    positions.for_each(|position| mask.remove(position));
                 }
             }
+            sifting.sift(chunk, stretch, mask)?;
         }
         Ok(())
     }
