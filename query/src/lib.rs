@@ -39,7 +39,6 @@ pub mod helpers;
 pub mod keep;
 pub mod logql;
 pub mod memory;
-mod pace;
 pub mod panics;
 mod parallel;
 pub mod promql;

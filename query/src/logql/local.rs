@@ -9,6 +9,7 @@ mod keep;
 mod logs;
 mod metadata;
 mod metric;
+mod pace;
 mod patterns;
 mod reply;
 mod rounds;

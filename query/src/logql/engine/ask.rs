@@ -7,7 +7,6 @@ use crate::error::Result;
 use crate::logql::answer::{LogAnswer, LogStats, LogValue};
 use crate::logql::fragment::{Ask, Reply, decode_frame, encode_request};
 use crate::memory::{self, Charge};
-use crate::pace::FramePace;
 use crate::scatter::{Completeness, Item, QueryContext, Scatter};
 
 /// What the fragments of a query cost and which shards answered.
@@ -50,12 +49,10 @@ pub(super) async fn ask(
 ) -> Result<Account> {
     let mut account = Account::default();
     let mut items = scatter.scatter(ctx, encode_request(what));
-    let mut pace = FramePace::default();
     while let Some(item) = items.next().await {
         match item? {
             Item::Frame(frame) => {
                 crate::aside::weigh(ctx, frame.len() as u64).await?;
-                pace.merged(frame.len()).await;
                 let _decoding = memory::decoding(&ctx.memory, frame.len())?;
                 match decode_frame(frame)? {
                     Reply::Cost(cost) => {

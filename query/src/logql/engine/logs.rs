@@ -17,9 +17,7 @@ use crate::logql::ast::LogExpr;
 use crate::logql::fragment::{Ask, Entries, Entry, LogsAsk, Reply, ValuesAsk, corrupt};
 use crate::logql::pipeline::{Pipeline, Wanted};
 use crate::memory::{Charge, labels_bytes};
-use crate::pace::SORTED_INLINE_BYTES_MAX;
 use crate::scatter::{QueryContext, Scatter, filtered};
-use crate::stop::off_thread;
 
 /// Entries that may wait beyond the limit before they are sorted and cut.
 const SLACK: usize = 4096;
@@ -49,9 +47,7 @@ pub(super) async fn query(
         _ => Err(corrupt("LogQL reply", "not entries")),
     })
     .await?;
-    let (is_light, interval_ns) = (merge.held.bytes() <= SORTED_INLINE_BYTES_MAX, query.interval_ns);
-    let finish = move || merge.finish(interval_ns);
-    let (streams, held) = if is_light { finish()? } else { off_thread(ctx, finish).await? };
+    let (streams, held) = merge.finish(query)?;
     Ok(account.answer(LogValue::Streams(streams), held))
 }
 
@@ -161,10 +157,10 @@ impl Merge {
         self.entries.truncate(self.limit);
     }
 
-    fn finish(mut self, interval_ns: i64) -> Result<(Vec<LogStream>, Charge)> {
+    fn finish(mut self, query: &LogQuery) -> Result<(Vec<LogStream>, Charge)> {
         self.cut();
-        if interval_ns > 0 {
-            self.thin(interval_ns);
+        if query.interval_ns > 0 {
+            self.thin(query.interval_ns);
         }
         self.held.set(self.entries.iter().map(|(_, entry)| entry.weight()).sum())?;
         let mut streams: Vec<LogStream> =

@@ -5,9 +5,9 @@ use trine_store::rows::{LogChunk, Mask};
 
 use super::excerpts::Excerpts;
 use super::metadata::Metadata;
+use super::pace::LinePace;
 use crate::error::Result;
 use crate::logql::pipeline::{EntryLabels, Pipeline};
-use crate::pace::LinePace;
 use crate::stop::Stop;
 
 /// Removes the lines that `filter` drops, as far as columns tell. Returns the lines that are known to pass.

@@ -8,6 +8,7 @@ use trine_store::shard::ShardView;
 
 use super::hidden::Hidden;
 use super::metadata::Metadata;
+use super::pace::LinePace;
 use super::rounds;
 use super::select::Selector;
 use crate::cold;
@@ -22,7 +23,6 @@ use crate::logql::fragment::{Ask, encode_request};
 use crate::logql::parser::{check_storable, parse, parse_log};
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
 use crate::memory::Account;
-use crate::pace::LinePace;
 
 /// The inner query of the filter. It only names the set, and never runs.
 const KEPT: &str = "kept";

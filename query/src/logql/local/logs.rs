@@ -14,6 +14,7 @@ use super::entries::send;
 use super::first::First;
 use super::hidden::Hidden;
 use super::metadata::push_all;
+use super::pace::LinePace;
 use super::rounds::{self, ChunkJob, Order};
 use super::select::{Selector, cost_of};
 use crate::error::Result;
@@ -22,7 +23,6 @@ use crate::logql::answer::{Direction, stream_order};
 use crate::logql::fragment::{Cost, LogsAsk};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
-use crate::pace::LinePace;
 
 /// Bits of an entry's place among equal times that count the lines of a shard.
 const ARRIVAL_BITS: u32 = 48;

@@ -10,6 +10,7 @@ use trine_store::rows::{LogChunk, Mask, Row, Template, ValueRef};
 
 use super::Job;
 use super::hidden::Hidden;
+use super::pace::LinePace;
 use super::rounds::{self, ChunkJob, Order};
 use super::select::Selector;
 use crate::error::{Error, Result};
@@ -19,7 +20,6 @@ use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{Pattern, Wanted, text_of};
 use crate::logql::templates::{SAMPLE_BYTES, shape, start_of};
 use crate::memory::Charge;
-use crate::pace::LinePace;
 
 /// Samples of one thread, and of one node. They fill at most one frame.
 const SAMPLES_MAX: usize = 2000;

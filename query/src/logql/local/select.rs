@@ -4,6 +4,7 @@ use trine_store::model::ValueType;
 use trine_store::rows::{LogChunk, Mask, Needles, RowScan, StreamSelector};
 
 use super::field_filter;
+use super::pace::LinePace;
 use super::sets::{RequiredSet, has_label, retain_in_set, retain_with_value};
 use crate::error::Result;
 use crate::logql::ast::{InSet, LogExpr};
@@ -11,7 +12,6 @@ use crate::logql::fragment::Cost;
 use crate::logql::metadata_name;
 use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels, required_sets, stored_sets};
 use crate::memory::Account;
-use crate::pace::LinePace;
 use crate::stop::Stop;
 
 /// A pipeline that is split into conditions on columns and the stages that see the remaining lines.

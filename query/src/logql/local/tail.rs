@@ -8,13 +8,13 @@ use super::Job;
 use super::entries::Framer;
 use super::hidden::Hidden;
 use super::metadata::push_all;
+use super::pace::LinePace;
 use super::select::Selector;
 use crate::error::Result;
 use crate::logql::fragment::{Arrived, Reply, TailAsk};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
 use crate::memory::Charge;
-use crate::pace::LinePace;
 use crate::stop::Stop;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &TailAsk) -> Result<()> {

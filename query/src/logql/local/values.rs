@@ -4,6 +4,7 @@ use trine_store::rows::{LogChunk, Mask};
 use super::Job;
 use super::hidden::Hidden;
 use super::metadata::Metadata;
+use super::pace::LinePace;
 use super::rounds::{self, ChunkJob, Order};
 use super::select::Selector;
 use crate::error::Result;
@@ -12,7 +13,6 @@ use crate::fragment::set::ValueSet;
 use crate::logql::fragment::{FRAME_BYTES, Reply, Texts, ValuesAsk};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
-use crate::pace::LinePace;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &ValuesAsk) -> Result<()> {
     let (limits, range) = (job.replies.limits(), (ask.start_ns, ask.end_ns));

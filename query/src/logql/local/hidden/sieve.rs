@@ -14,11 +14,11 @@ use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
 use crate::logql::ast::Stage;
 use crate::logql::local::deletion::{Deletion, passes};
+use crate::logql::local::pace::LinePace;
 use crate::logql::local::sets::has_label;
 use crate::logql::metadata_name;
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{EntryLabels, Pipeline, Wanted, are_verbatim};
-use crate::pace::LinePace;
 use crate::stop::Stop;
 
 /// Only the start of a longer literal is searched, which bounds the automaton.

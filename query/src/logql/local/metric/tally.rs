@@ -14,11 +14,11 @@ use super::segments::Segment;
 use crate::error::Result;
 use crate::logql::fragment::Cost;
 use crate::logql::local::metadata::{Groups, Metadata};
+use crate::logql::local::pace::LinePace;
 use crate::logql::local::select::cost_of;
 use crate::logql::pipeline::text_of;
 use crate::logql::plan::StateKind;
 use crate::logql::state::Part;
-use crate::pace::LinePace;
 use crate::stop::Stop;
 
 /// Bytes of a series in a tally besides its labels.
