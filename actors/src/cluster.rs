@@ -21,6 +21,7 @@ mod membership;
 mod memory;
 mod notes;
 mod operations;
+mod pools;
 mod preflight;
 mod queries;
 pub(crate) mod questions;

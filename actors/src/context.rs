@@ -53,6 +53,8 @@ pub use waiting::{LiveNodes, NotReady};
 
 /// Tells what a node knows of the use of tokens, as a document of the surfaces.
 pub(crate) type TellAccess = Arc<dyn Fn() -> Vec<u8> + Send + Sync>;
+/// Returns the pools of the surfaces, with their names.
+pub(crate) type TellPools = Arc<dyn Fn() -> Vec<(&'static str, trine_store::fair::Report)> + Send + Sync>;
 /// Returns the running queries of this node, or stops the one with an id.
 pub(crate) type TellQueries = Arc<dyn Fn(Option<&str>) -> Vec<u8> + Send + Sync>;
 
@@ -132,6 +134,7 @@ pub(crate) struct NodeContext {
     work: Mutex<work::OwnWork>,
     /// Tells other nodes of the use of tokens here.
     pub(crate) access: OnceLock<TellAccess>,
+    pub(crate) pools: OnceLock<TellPools>,
     pub(crate) queries: OnceLock<TellQueries>,
     pub(crate) notes: OnceLock<Arc<dyn UsageNotes>>,
     /// Damage that was found on this node.
@@ -195,6 +198,7 @@ impl NodeContext {
             backfill: ArcSwapOption::default(),
             work: Mutex::default(),
             access: OnceLock::new(),
+            pools: OnceLock::new(),
             queries: OnceLock::new(),
             notes: OnceLock::new(),
             healing,

@@ -94,6 +94,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "questions" => vec![
             meta::encode(&"[]"),
             meta::encode(&Some(7_u64)),
+            meta::encode(&Some("a")),
             meta::encode(&(7u32, vec!["a"], true)),
             meta::encode(&vec![(7u32, "a", "logs", 3u64, (1i64, 2i64), vec!["t"], true, false)]),
         ],

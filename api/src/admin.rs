@@ -17,6 +17,7 @@ mod ledger;
 pub mod node_state;
 mod openapi;
 pub mod operations;
+pub mod pools;
 pub mod queries;
 pub mod recovery;
 mod rules;
@@ -49,6 +50,7 @@ pub trait Admin:
     + jobs::JobsAdmin
     + node_state::NodeStateAdmin
     + operations::OperationsAdmin
+    + pools::PoolsAdmin
     + queries::QueriesAdmin
     + recovery::RecoveryAdmin
     + scrub::ScrubAdmin
@@ -77,6 +79,7 @@ fn topics() -> Vec<(&'static str, Routes)> {
         ("ledger", ledger::routes()),
         ("node_state", node_state::routes()),
         ("operations", operations::routes()),
+        ("pools", pools::routes()),
         ("queries", queries::routes()),
         ("recovery", recovery::routes()),
         ("rules", rules::routes()),

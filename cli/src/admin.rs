@@ -90,7 +90,7 @@ enum AdminCommand {
     Ledger(ledger::LedgerFlags),
     /// Show each node's use of memory, budget and resident size.
     Memory(memory::MemoryFlags),
-    /// List the tenants with their samples, log lines and spans.
+    /// List the tenants with their data and their shares of the pools.
     Tenants(tenants::TenantsFlags),
     /// Show block files by time window, and pending compactions.
     Blocks(blocks::BlocksFlags),

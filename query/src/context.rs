@@ -27,9 +27,4 @@ impl QueryContext {
     pub fn new(tenant: Arc<str>, deadline: Instant, memory: Account) -> Self {
         Self { tenant, deadline, strict: false, no_cache: false, count_steps: false, memory, slots: Slots::default() }
     }
-
-    /// The tenant whose shares the query uses. It is the same for all parts of a query over companions or several tenants.
-    pub fn payer(&self) -> &Arc<str> {
-        self.memory.tenant().unwrap_or(&self.tenant)
-    }
 }

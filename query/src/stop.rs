@@ -83,7 +83,7 @@ pub async fn off_thread<T: Send + 'static>(
         return job();
     }
     let mut job = Some(job);
-    ctx.slots.run(ctx.payer(), &ctx.memory, Task::Evaluation, move |_| job.take().map(|job| job())).await
+    ctx.slots.run(ctx.memory.tenant(), &ctx.memory, Task::Evaluation, move |_| job.take().map(|job| job())).await
 }
 
 /// See [`Stop::on_drop`].

@@ -32,6 +32,7 @@ macro_rules! questions {
 questions! {
     super::blocks::GiveUp => |node, question| question.answer(&node.context).await?;
     super::jobs::ListJobs => |node, question| question.answer(&node.services.jobs);
+    super::pools::ListPools => |node, question| question.answer(&node.context, &node.services).await;
     crate::deletion::lease::DeletionChanges => |node, question| question.answer(&node.context).await;
     crate::deletion::tenants::FollowTenant => |node, question| question.answer(&node.context).await;
 }

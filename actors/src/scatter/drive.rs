@@ -237,7 +237,7 @@ impl Drive {
             any_replica: asked.readers == Readers::Any,
             points: if self.cover.readers() == Readers::Any { asked.points.clone() } else { Vec::new() },
             is_for_rules: self.ctx.memory.is_for_rules(),
-            payer: (*self.ctx.payer() != self.ctx.tenant).then(|| self.ctx.payer().to_string()),
+            payer: (*self.ctx.memory.tenant() != self.ctx.tenant).then(|| self.ctx.memory.tenant().to_string()),
         });
         request.set_timeout(patience);
         let begin = if asked.readers == Readers::Any { FOLLOWER_OPEN_TIMEOUT } else { OPEN_PATIENCE };

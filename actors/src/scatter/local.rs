@@ -150,7 +150,7 @@ impl ClusterScatter {
         tx: &mpsc::Sender<Replies>,
     ) -> Result<ColdPart> {
         let (slots, memory) = (&self.context.slots, &work.3.memory);
-        let payer = self.queue.as_ref().or(memory.tenant()).unwrap_or(&work.1);
+        let payer = self.queue.as_ref().unwrap_or(memory.tenant());
         let small = cost.filter(|cost| inline::fits(*cost));
         if let Some(cost) = small
             && let Some(slot) = slots.free_slot(payer, memory)

@@ -5,11 +5,11 @@ use async_trait::async_trait;
 use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten,
     AdminHealing, AdminJobs, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostBlocks, AdminLostShard, AdminNode,
-    AdminOperation, AdminOperationState, AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub,
-    AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTenantContents,
-    AdminTenantDeletion, AdminTenantReceipt, AdminTier, AdminToken, AdminUpgrade, AdminVerification, FlushReport,
-    OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TenantDeletionRequest,
-    TokenRequest, TokenSecret,
+    AdminOperation, AdminOperationState, AdminOperations, AdminPools, AdminQueries, AdminRecovery, AdminRestore,
+    AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads,
+    AdminTenantContents, AdminTenantDeletion, AdminTenantReceipt, AdminTier, AdminToken, AdminUpgrade,
+    AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest,
+    TenantDeletionRequest, TokenRequest, TokenSecret,
 };
 use trine_protocol::deletions::{Copies, ListedDeletion, Selection};
 use trine_store::index::Matcher;
@@ -27,6 +27,7 @@ use crate::admin::healing::HealingAdmin;
 use crate::admin::jobs::JobsAdmin;
 use crate::admin::node_state::{NodeStateAdmin, NotAllowed};
 use crate::admin::operations::{OperationChange, OperationsAdmin};
+use crate::admin::pools::PoolsAdmin;
 use crate::admin::queries::QueriesAdmin;
 use crate::admin::recovery::RecoveryAdmin;
 use crate::admin::scrub::ScrubAdmin;
@@ -317,6 +318,13 @@ impl RecoveryAdmin for Cluster {
 
     async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
         self.plan_recovery(request.shards.first().copied()).await
+    }
+}
+
+#[async_trait]
+impl PoolsAdmin for Cluster {
+    async fn pools(&self, _tenant: Option<String>) -> AdminPools {
+        AdminPools::default()
     }
 }
 

@@ -12,6 +12,7 @@ mod ledger;
 mod limits;
 mod node_state;
 mod operations;
+mod pools;
 mod queries;
 mod recovery;
 mod scrub;

@@ -197,7 +197,7 @@ impl Turn {
         if self.is_cancelled.load(Relaxed) {
             return Err(Error::Canceled);
         }
-        if self.memory.must_yield() { Err(self.memory.refusal().into()) } else { Ok(()) }
+        Ok(self.memory.check_yield()?)
     }
 
     pub(super) fn has_seat(&self) -> bool {

@@ -74,6 +74,7 @@ export function operateTests(shop: Shop): void {
         await looksRight(page, 'ledger');
 
         await page.goto('ui/limits?tenant=counted');
+        await page.getByRole('columnheader', { name: 'Refusals' }).waitFor();
         await sees(page.getByRole('row', { name: /^logs.max_line_size / }), '256KB node limit');
         const entries = page.getByRole('row', { name: /^logs.max_entries_limit_per_query 5000/ });
         await sees(entries, /lines/i);

@@ -13,6 +13,7 @@ mod differential_traces;
 mod disk;
 mod edges;
 mod explain;
+mod fairness;
 mod harness;
 mod host_names;
 mod last_copy;

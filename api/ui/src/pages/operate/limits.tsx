@@ -12,6 +12,7 @@ import { Dialog } from '../../parts/dialog';
 import { Choice, Field, Filter, onFields, useFilter } from '../../parts/forms';
 import { Table } from '../../parts/table';
 import { ClusterNotice } from './cluster';
+import { SharedPools } from './pools';
 
 const EVERY_MS = 5000;
 const NEAR_SHARE = 0.9;
@@ -31,6 +32,7 @@ export function LimitsPage() {
           ]}
         />
       </div>
+      <SharedPools />
       {useView()
         .tenant.split('|')
         .map((tenant) => (

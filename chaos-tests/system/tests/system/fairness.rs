@@ -1,0 +1,2 @@
+//! No tenant, client or slow node can stop the work of the others.
+mod slots;
