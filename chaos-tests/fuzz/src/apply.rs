@@ -83,6 +83,15 @@ impl Log {
         [raise, ship, add]
     }
 
+    /// Raises the shard to level 4, collects the sums, and takes their memory. Their rows are then ending.
+    pub(crate) fn end_sums(&mut self) {
+        let piece = Piece::new(1, (1, 0), Vec::<u8>::new().into()).expect("an empty piece");
+        let collect = encode_generator(&Command::Collect { time_ms: 20, interval_ms: 1, stored_ms: 0 });
+        for entry in [encode_raise(Level::FOURTH), collect, encode_generator(&Command::Add { piece, bytes_max: 0 })] {
+            self.apply(&entry).expect("an entry that was just built");
+        }
+    }
+
     /// State of the metrics from traces.
     pub(crate) fn generator(&self) -> Saved {
         self.state.generator().save()

@@ -208,6 +208,7 @@ fn manifests() -> Vec<Vec<u8>> {
     let mut log = crate::apply::Log::counting();
     log.add_up(&rows_part(Signal::Traces));
     let third = Manifest { level: Level::THIRD, ahead: [0, 5, 7], generator: log.generator(), ..manifest() };
+    log.end_sums();
     let blocks = vec![object().evicted()];
     let tiered = Manifest { level: Level::THIRD, objects: Objects::from_blocks(&blocks).into(), blocks, ..manifest() };
     vec![
@@ -216,6 +217,7 @@ fn manifests() -> Vec<Vec<u8>> {
         third.encode(),
         tiered.encode(),
         Manifest { level: Level::FOURTH, ..manifest() }.encode(),
+        Manifest { level: Level::FOURTH, generator: log.generator(), ..manifest() }.encode(),
     ]
 }
 
