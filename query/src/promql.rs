@@ -32,6 +32,7 @@ mod printer;
 mod records;
 mod signature;
 pub mod source;
+mod subtotals;
 mod tree;
 mod value;
 

@@ -229,6 +229,11 @@ impl Evaluator {
         Ok(())
     }
 
+    /// Works on each item, and checks the stop in between. `work` returns the number of values that it has handled.
+    fn each<T>(&self, items: impl IntoIterator<Item = T>, work: impl FnMut(T) -> usize) -> Result<()> {
+        items.into_iter().map(work).try_for_each(self.stop.paced())
+    }
+
     fn vector(&mut self, node: &Node, grid: &Grid) -> Result<Vec<Series>> {
         match self.eval(node, grid)? {
             Val::Vector(series) => Ok(series),
@@ -251,7 +256,7 @@ impl Evaluator {
         self.count_fetched(select);
         let series: Vec<Series> = match fetched {
             Fetched::Vectors(all) => all.into_iter().map(|(l, c)| Series::from_column(l, drop_name, c)).collect(),
-            Fetched::Groups { cells, loose } => self.group_loose(select, cells, loose, drop_name)?,
+            Fetched::Groups { cells, subtotals } => self.finish_groups(select, cells, subtotals, drop_name)?,
             Fetched::Samples(_) => return execution("a selector's replies are samples"),
         };
         if grid.count == 1 || series.first().is_none_or(|s| s.values.len() != 1) {

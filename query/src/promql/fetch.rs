@@ -4,20 +4,23 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::stream::BoxStream;
 use hashbrown::HashMap;
 use prost::Message;
 use trine_store::model::Labels;
 
 use super::aggregate::Cells;
 use super::counts::StepCounts;
-use super::fragment::{self, Frame, Request, SamplesMessage, StepCountsMessage, VectorMessage};
-use super::functions::ABSENT;
+use super::fragment::{self, Frame, Request, SamplesMessage, StepCountsMessage, SubtotalMessage, VectorMessage};
 use super::functions::native::{Column, Note, Samples};
+use super::functions::{ABSENT, is_absent};
 use super::histogram::{Histogram, HistogramColumn};
 use super::local::too_many_samples;
 use super::plan::{SelectKind, SelectPlan};
+use super::subtotals::{ByStep, Subtotal, Subtotals};
 use super::value::Stats;
 use super::{columns, labels};
+use crate::aside;
 use crate::error::{Error, Result};
 use crate::fragment::{Fragment, Language};
 use crate::memory::{self, Account, Charge, labels_bytes};
@@ -26,16 +29,19 @@ use crate::scatter::{Completeness, Item, QueryContext, Scatter};
 /// What a sample of a raw series weighs: time and value in columns that grow.
 pub(super) const SAMPLE_BYTES: u64 = 24;
 
+/// Step values that are merged in about a millisecond.
+const VALUES_PER_CHECK: u64 = 64 << 10;
+
 /// What came back for one selector, in label order.
 #[derive(Clone, Debug)]
 pub(super) enum Fetched {
     Samples(Vec<RawSeries>),
     /// A value or none at each step.
     Vectors(Vec<(Labels, Column)>),
-    /// Partial aggregates of floats, and series that are yet to be aggregated, since they have histograms.
+    /// Partial aggregates of floats, and subtotals of histograms.
     Groups {
         cells: Vec<(Labels, Cells)>,
-        loose: Vec<(Labels, Column)>,
+        subtotals: Vec<(Labels, ByStep)>,
     },
 }
 
@@ -101,7 +107,10 @@ pub(super) async fn fetch(
             count_steps: ctx.count_steps,
             ..Request::default()
         };
-        gather.completeness = stream(scatter, ctx, &request, |frame| gather.frame(frame)).await?;
+        let mut items = send(scatter, ctx, &request).await?;
+        while let Some(bytes) = next_frame(&mut items, ctx, &mut gather.completeness).await? {
+            gather.frame(ctx, bytes).await?;
+        }
     }
     gather.finish(&places)
 }
@@ -128,23 +137,37 @@ pub(super) async fn stream(
     request: &Request,
     mut take: impl FnMut(Bytes) -> Result<()>,
 ) -> Result<Completeness> {
+    let mut items = send(scatter, ctx, request).await?;
+    let mut completeness = Completeness::default();
+    while let Some(bytes) = next_frame(&mut items, ctx, &mut completeness).await? {
+        take(bytes)?;
+    }
+    Ok(completeness)
+}
+
+type Items = BoxStream<'static, Result<Item>>;
+
+async fn send(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, request: &Request) -> Result<Items> {
     let (filters, range_ns) =
         if scatter.has_filters() { super::filters::of_request(request)? } else { Default::default() };
     let scatter = crate::scatter::filtered(scatter, ctx, Ok(filters), range_ns).await?;
     let fragment = Fragment { language: Language::PromQl, payload: Bytes::from(request.encode_to_vec()) };
-    let mut items = scatter.scatter(ctx, fragment);
-    let mut completeness = Completeness::default();
+    Ok(scatter.scatter(ctx, fragment))
+}
+
+/// Waits for a frame. Other items go into `completeness`.
+async fn next_frame(items: &mut Items, ctx: &QueryContext, completeness: &mut Completeness) -> Result<Option<Bytes>> {
     while let Some(item) = items.next().await {
         match item? {
             Item::Frame(bytes) => {
-                crate::aside::weigh(ctx, bytes.len() as u64).await?;
-                take(bytes)?;
+                aside::weigh(ctx, bytes.len() as u64).await?;
+                return Ok(Some(bytes));
             }
             Item::ShardDone(answer) => completeness.add(answer),
             Item::Note(text) => completeness.note(text),
         }
     }
-    Ok(completeness)
+    Ok(None)
 }
 
 /// Decodes one frame and refuses another version.
@@ -156,7 +179,7 @@ pub(super) fn decode(bytes: Bytes) -> Result<Frame> {
 enum Store {
     Samples(HashMap<Labels, Samples>),
     Vectors(HashMap<Labels, Column>),
-    Groups { cells: HashMap<Labels, Cells>, loose: HashMap<Labels, Column> },
+    Groups { cells: HashMap<Labels, Cells>, subtotals: Subtotals },
 }
 
 struct Gather<'a> {
@@ -179,7 +202,9 @@ impl<'a> Gather<'a> {
         let store = |s: &SelectPlan| match s.kind {
             SelectKind::Raw => Store::Samples(HashMap::new()),
             SelectKind::Steps { .. } => Store::Vectors(HashMap::new()),
-            SelectKind::Groups { .. } => Store::Groups { cells: HashMap::new(), loose: HashMap::new() },
+            SelectKind::Groups { .. } => {
+                Store::Groups { cells: HashMap::new(), subtotals: Subtotals::new(s.windows.count, memory) }
+            }
         };
         Self {
             selects,
@@ -206,13 +231,23 @@ impl<'a> Gather<'a> {
         Ok(())
     }
 
-    fn frame(&mut self, bytes: Bytes) -> Result<()> {
+    async fn frame(&mut self, ctx: &QueryContext, bytes: Bytes) -> Result<()> {
         self.stats.frame_bytes += bytes.len() as u64;
         let _decoding = memory::decoding(self.memory, bytes.len())?;
         let frame = decode(bytes)?;
         self.stats.samples_read = self.stats.samples_read.saturating_add(frame.samples_read);
         frame.samples.iter().try_for_each(|m| self.samples(m))?;
-        frame.vectors.iter().try_for_each(|m| self.vector(m))?;
+        // A few bytes of a frame may stand for thousands of empty steps.
+        let mut values = 0;
+        for message in &frame.vectors {
+            self.vector(message)?;
+            values += message.steps * message.columns.len() as u64;
+            if values >= VALUES_PER_CHECK {
+                aside::weigh(ctx, std::mem::take(&mut values) * size_of::<f64>() as u64).await?;
+            }
+        }
+        self.stats.series = self.stats.series.saturating_add(frame.summed_series.min(u64::from(u32::MAX)));
+        frame.subtotals.into_iter().try_for_each(|m| self.subtotal(m))?;
         for n in frame.non_counters {
             let known = (n.select as usize, n.name);
             if !self.non_counters.contains(&known) {
@@ -304,7 +339,7 @@ impl<'a> Gather<'a> {
             message.columns.iter().map(|c| columns::decode_steps(c, steps)).collect::<Result<_>>()?;
         let is_new = match &self.stores[position] {
             Store::Vectors(series) => !series.contains_key(&key),
-            Store::Groups { loose, .. } if message.is_loose => !loose.contains_key(&key),
+            Store::Groups { .. } if message.is_loose => return self.loose(&key, message, &decoded[0]),
             Store::Groups { cells, .. } => !cells.contains_key(&key),
             Store::Samples(_) => return Err(corrupt("steps for a selector that asked for samples")),
         };
@@ -320,10 +355,8 @@ impl<'a> Gather<'a> {
                 cells.entry(key).or_insert_with(|| Cells::new(partial, total)).merge(first, &decoded);
                 return Ok(());
             }
-            (Store::Vectors(series) | Store::Groups { loose: series, .. }, _) => {
-                series.entry(key).or_insert_with(new_column)
-            }
-            (Store::Samples(_), _) => return Ok(()),
+            (Store::Vectors(series), _) => series.entry(key).or_insert_with(new_column),
+            (Store::Samples(_) | Store::Groups { .. }, _) => return Ok(()),
         };
         column.values[first..first + steps].copy_from_slice(&decoded[0]);
         let before = column.histograms.bytes();
@@ -333,24 +366,75 @@ impl<'a> Gather<'a> {
         self.charge(weight)
     }
 
+    /// Adds steps of one series with histograms to its group, for a node of 0.3.0. The steps lie within the grid.
+    fn loose(&mut self, series: &Labels, message: &VectorMessage, floats: &[f64]) -> Result<()> {
+        let position = message.select as usize;
+        let select = &self.selects[position];
+        let (SelectKind::Groups { partial, without, labels: names, .. }, Store::Groups { cells, subtotals }) =
+            (&select.kind, &mut self.stores[position])
+        else {
+            return Err(corrupt("a loose series for a selector without groups"));
+        };
+        let (key, total) = (labels::group(series, *without, names), select.windows.count);
+        self.stats.series += u64::from(message.first_step == 0);
+        let mut weight = 0;
+        if floats.iter().any(|value| !is_absent(*value)) {
+            if !cells.contains_key(&key) {
+                self.held[position].add(Cells::bytes(*partial, total) + labels_bytes(&key))?;
+                weight = Cells::values_count(*partial, total);
+            }
+            let mut part = Cells::new(*partial, floats.len());
+            part.add(floats);
+            let whole = cells.entry(key.clone()).or_insert_with(|| Cells::new(*partial, total));
+            whole.merge(message.first_step as usize, &part.columns());
+        }
+        let before = subtotals.weight;
+        let mut group = subtotals.group(key)?;
+        let mut column = HistogramColumn::default();
+        put_histograms(&mut column, message, total)?;
+        column.iter().try_for_each(|(step, histogram)| group.add(step, series, histogram))?;
+        weight += subtotals.weight - before;
+        self.charge(weight)
+    }
+
+    fn subtotal(&mut self, message: SubtotalMessage) -> Result<()> {
+        let (position, step) = (message.select as usize, message.step);
+        let select = self.selects.get(position).ok_or_else(|| corrupt("unknown selector"))?;
+        let (SelectKind::Groups { without, labels: names, .. }, Store::Groups { subtotals, .. }) =
+            (&select.kind, &mut self.stores[position])
+        else {
+            return Err(corrupt("a subtotal for a selector without groups"));
+        };
+        if step >= select.windows.count as u64 {
+            return Err(corrupt("a subtotal outside its grid"));
+        }
+        let (subtotal, before) = (Subtotal::from_message(message)?, subtotals.weight);
+        subtotals.group(labels::group(&subtotal.first, *without, names))?.merge(step as usize, subtotal)?;
+        let weight = subtotals.weight - before;
+        self.charge(weight)
+    }
+
     /// `places` tells for each selector of the plan which of those that were asked for it is.
     fn finish(mut self, places: &[usize]) -> Result<Replies> {
         self.stats.samples_peak = self.samples_max - self.left;
-        let data = self.stores.into_iter().map(|store| match store {
+        let data = self.stores.into_iter().zip(&mut self.held).map(|(store, held)| match store {
             Store::Samples(series) => {
                 self.stats.series += series.len() as u64;
                 let all = in_order(series.into_iter().collect());
                 Fetched::Samples(all.into_iter().map(|(labels, samples)| RawSeries { labels, samples }).collect())
             }
             Store::Vectors(series) => Fetched::Vectors(in_order(series.into_iter().collect())),
-            Store::Groups { cells, loose } if loose.is_empty() => {
+            Store::Groups { cells, subtotals } if subtotals.groups.is_empty() => {
                 let floats = |cells: Cells| Column { values: cells.finish(), histograms: HistogramColumn::default() };
                 Fetched::Vectors(in_order(cells.into_iter().map(|(l, cells)| (l, floats(cells))).collect()))
             }
-            Store::Groups { cells, loose } => Fetched::Groups {
-                cells: in_order(cells.into_iter().collect()),
-                loose: in_order(loose.into_iter().collect()),
-            },
+            Store::Groups { cells, subtotals } => {
+                held.absorb(subtotals.held);
+                Fetched::Groups {
+                    cells: in_order(cells.into_iter().collect()),
+                    subtotals: in_order(subtotals.groups.into_iter().collect()),
+                }
+            }
         });
         let data: Vec<Fetched> = data.collect();
         let mut data: Vec<(Fetched, Charge)> = data.into_iter().zip(self.held).collect();

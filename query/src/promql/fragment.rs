@@ -148,6 +148,9 @@ pub struct Group {
     pub without: bool,
     #[prost(string, repeated, tag = "3")]
     pub labels: Vec<String>,
+    /// The asker reads [`SubtotalMessage`]s. Nodes of 0.3.0 ignore this, and send each series that has histograms.
+    #[prost(bool, tag = "4")]
+    pub takes_subtotals: bool,
 }
 
 /// An aggregation that can be merged from parts. On the wire: never reuse a number.
@@ -273,6 +276,31 @@ pub struct Frame {
     pub totals: Option<TotalsMessage>,
     #[prost(message, repeated, tag = "23")]
     pub step_counts: Vec<StepCountsMessage>,
+    #[prost(message, repeated, tag = "24")]
+    pub subtotals: Vec<SubtotalMessage>,
+    /// Series that went into subtotals since the last frame. They count for a tenant's limit of series.
+    #[prost(uint64, tag = "25")]
+    pub summed_series: u64,
+}
+
+/// The sum of a group's histograms that have one layout, at one step.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SubtotalMessage {
+    #[prost(uint32, tag = "1")]
+    pub select: u32,
+    #[prost(uint64, tag = "2")]
+    pub step: u64,
+    /// Labels of the first series in label order. The group follows from them.
+    #[prost(bytes = "vec", tag = "3")]
+    pub first: Vec<u8>,
+    /// Number of the histograms; at least 1.
+    #[prost(uint64, tag = "4")]
+    pub count: u64,
+    #[prost(message, optional, tag = "5")]
+    pub total: Option<HistogramMessage>,
+    /// The rounding errors of `total`, to be added to it.
+    #[prost(message, optional, tag = "6")]
+    pub remainder: Option<HistogramMessage>,
 }
 
 /// Samples by step of a selector, to be added to what other frames have; many steps are cut into several.

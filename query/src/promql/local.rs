@@ -46,7 +46,7 @@ pub fn run(
         return lanes::run(&request, tenant, shards, limits, sink);
     }
     let sources: Vec<(u32, StoreSource<'_>)> =
-        shards.iter().map(|s| (s.shard, StoreSource { view: &s.metrics, tenant })).collect();
+        shards.iter().map(|s| (s.shard, StoreSource { view: &s.metrics, tenant, stop: &limits.stop })).collect();
     let borrowed: Vec<(u32, &dyn SeriesSource)> =
         sources.iter().map(|(shard, source)| (*shard, source as &dyn SeriesSource)).collect();
     run_other(&request, &borrowed, limits, sink)

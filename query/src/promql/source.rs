@@ -12,6 +12,7 @@ use super::histogram::{Histogram, Seen, settle_hints};
 use super::metadata::FamilyMetadata;
 use crate::error::{Error, Result};
 use crate::memory::Account;
+use crate::stop::Stop;
 
 /// What a sample weighs while its series is decoded: time, value, and the bits that it is decoded from, which grow.
 const SAMPLE_BYTES: u64 = 40;
@@ -161,6 +162,7 @@ pub struct Recorded {
 pub(super) struct StoreSource<'a> {
     pub view: &'a MetricsView,
     pub tenant: &'a str,
+    pub stop: &'a Stop,
 }
 
 fn read_error(error: tsdb::Error) -> Error {

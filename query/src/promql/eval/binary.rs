@@ -144,16 +144,19 @@ impl Evaluator {
                 let values = a.iter().zip(&b).map(|(a, b)| scalar_binary(node.op, *a, *b).unwrap_or(f64::NAN));
                 Ok(Val::Scalar(values.collect()))
             }
-            (Val::Vector(series), Val::Scalar(scalar)) => Ok(self.with_scalar(node, series, &scalar, false)),
-            (Val::Scalar(scalar), Val::Vector(series)) => Ok(self.with_scalar(node, series, &scalar, true)),
+            (Val::Vector(series), Val::Scalar(scalar)) => self.with_scalar(node, series, &scalar, false),
+            (Val::Scalar(scalar), Val::Vector(series)) => self.with_scalar(node, series, &scalar, true),
             (Val::Vector(lhs), Val::Vector(rhs)) => self.vectors(node, lhs, rhs, grid).map(Val::Vector),
             _ => execution("binary expression must contain only scalar and instant vector types"),
         }
     }
 
-    fn with_scalar(&mut self, node: &BinaryNode, mut series: Vec<Series>, scalar: &[f64], swap: bool) -> Val {
+    fn with_scalar(&mut self, node: &BinaryNode, mut series: Vec<Series>, scalar: &[f64], swap: bool) -> Result<Val> {
+        let stop = self.stop.clone();
+        let mut check = stop.paced();
         let is_trim = matches!(node.op, BinaryOp::TrimUpper | BinaryOp::TrimLower);
         for s in &mut series {
+            check(s.values.len() + s.histograms.bytes() as usize / size_of::<f64>())?;
             s.drop_name |= node.is_bool || changes_metric(node.op);
             if is_trim || !s.histograms.is_empty() {
                 self.samples_with_scalar(node, s, scalar, swap);
@@ -170,7 +173,7 @@ impl Evaluator {
             }
         }
         retain_present(&mut series);
-        Val::Vector(series)
+        Ok(Val::Vector(series))
     }
 
     fn samples_with_scalar(&mut self, node: &BinaryNode, s: &mut Series, scalar: &[f64], swap: bool) {
@@ -205,8 +208,15 @@ impl Evaluator {
         let default = Matching::default();
         let matching = node.matching.as_ref().unwrap_or(&default);
         let mut signatures = Signatures::default();
-        let lhs_groups: Vec<usize> = lhs.iter().map(|s| signatures.of(&s.labels, matching)).collect();
-        let rhs_groups: Vec<usize> = rhs.iter().map(|s| signatures.of(&s.labels, matching)).collect();
+        let mut groups_of = |series: &[Series]| -> Result<Vec<usize>> {
+            let mut groups = Vec::with_capacity(series.len());
+            self.each(series, |s| {
+                groups.push(signatures.of(&s.labels, matching));
+                s.labels.as_bytes().len()
+            })?;
+            Ok(groups)
+        };
+        let (lhs_groups, rhs_groups) = (groups_of(&lhs)?, groups_of(&rhs)?);
         self.hold_matching(&lhs, &rhs)?;
         if node.op.is_set() {
             // Presence by group and step, one byte each.

@@ -59,10 +59,11 @@ impl Evaluator {
 
     fn mapped(&mut self, arg: &Node, grid: &Grid, f: fn(f64) -> f64) -> Result<Vec<Series>> {
         let mut series = self.vector(arg, grid)?;
-        for s in &mut series {
+        self.each(&mut series, |s| {
             map_present(&mut s.values, f);
             s.drop_name = true;
-        }
+            s.values.len()
+        })?;
         only_floats(&mut series);
         Ok(series)
     }
@@ -72,6 +73,7 @@ impl Evaluator {
         let mut series = self.vector(arg, grid)?;
         series.retain(|s| s.histograms.has_any());
         for s in &mut series {
+            self.stop.check()?;
             s.values.fill(ABSENT);
             let histograms = std::mem::take(&mut s.histograms);
             histograms.iter().for_each(|(step, h)| s.values[step] = f(h));

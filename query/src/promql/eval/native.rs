@@ -1,9 +1,10 @@
 //! Sums and averages in which histograms take part.
+use std::sync::Arc;
+
 use hashbrown::HashMap;
 use trine_store::model::Labels;
 
-use super::aggregate::group;
-use super::{Column, Evaluator, Sample, Series, execution};
+use super::{Column, Evaluator, Series, execution};
 use crate::error::Result;
 use crate::promql::aggregate::Cells;
 use crate::promql::ast::Span;
@@ -14,53 +15,55 @@ use crate::promql::histogram::{Histogram, HistogramColumn};
 use crate::promql::labels;
 use crate::promql::parser::METRIC_NAME;
 use crate::promql::plan::SelectKind;
+use crate::promql::subtotals::{ByStep, Subtotal};
 
-/// A group's histograms at one step.
-enum State {
-    None,
-    Running(Box<Running>),
-    /// Exponential and custom buckets were mixed.
-    Incompatible,
+/// A histogram that stands for `count` series, of which `first` is the first.
+struct Term<'a> {
+    first: &'a Labels,
+    histogram: &'a Histogram,
+    count: f64,
 }
 
 impl Evaluator {
-    /// Aggregates what the shards did not, into the groups that they made of floats.
-    pub(super) fn group_loose(
+    /// Joins the floats and the subtotals that the shards made of each group.
+    pub(super) fn finish_groups(
         &mut self,
         select: usize,
         cells: Vec<(Labels, Cells)>,
-        loose: Vec<(Labels, Column)>,
+        subtotals: Vec<(Labels, ByStep)>,
         drop_name: bool,
     ) -> Result<Vec<Series>> {
-        let Some((SelectKind::Groups { partial, without, labels, .. }, span)) =
+        let Some((SelectKind::Groups { partial, .. }, span)) =
             self.selects.get(select).map(|s| (s.kind.clone(), s.expr_span))
         else {
             return execution("groups came back for a selector that has none");
         };
-        let loose: Vec<Series> = loose.into_iter().map(|(l, c)| Series::from_column(l, drop_name, c)).collect();
-        self.hold_groups(&loose)?;
-        let grouped = group(&loose, without, &labels);
-        let mut members: HashMap<Labels, Vec<usize>> = grouped.labels.into_iter().zip(grouped.members).collect();
-        let steps = loose.first().map_or(0, |s| s.values.len());
-        let mut out = Vec::with_capacity(cells.len() + members.len());
-        for (key, cells) in cells {
-            let members = members.remove(&key).unwrap_or_default();
-            let members: Vec<&Series> = members.iter().map(|i| &loose[*i]).collect();
-            let column = self.sum_or_avg(partial, cells, &members, span)?;
+        let mut cells: HashMap<Labels, Cells> = cells.into_iter().collect();
+        let mut out = Vec::with_capacity(cells.len() + subtotals.len());
+        for (key, steps) in subtotals {
+            let values = cells.remove(&key).map_or_else(|| vec![ABSENT; steps.len()], Cells::finish);
+            let mut column = Column { values, histograms: HistogramColumn::default() };
+            for (step, mut list) in steps.into_iter().enumerate() {
+                list.sort_by(|a, b| labels::compare(&a.first, &b.first));
+                let remainders: Vec<Option<Histogram>> =
+                    list.iter().map(|one| (one.count > 1).then(|| one.sum.remainder())).collect();
+                let mut terms = Vec::with_capacity(2 * list.len());
+                for (Subtotal { first, count, sum, .. }, remainder) in list.iter().zip(&remainders) {
+                    terms.push(Term { first, histogram: &sum.total, count: *count as f64 });
+                    terms.extend(remainder.as_ref().map(|histogram| Term { first, histogram, count: 0.0 }));
+                }
+                self.add_up(partial, &terms, &mut column, step, span)?;
+                self.held.sub(list.iter().map(Subtotal::bytes).sum());
+            }
             out.push(Series::from_column(key, drop_name, column));
         }
-        for (key, members) in members {
-            let members: Vec<&Series> = members.iter().map(|i| &loose[*i]).collect();
-            let column = self.sum_or_avg(partial, Cells::new(partial, steps), &members, span)?;
-            out.push(Series::from_column(key, drop_name, column));
-        }
+        out.extend(cells.into_iter().map(|(key, cells)| Series::of(key, drop_name, cells.finish())));
         super::retain_present(&mut out);
         out.sort_by(|a, b| labels::compare(&a.labels, &b.labels));
         Ok(out)
     }
 
-    /// A sum or an average of one group: `cells` are of floats so far, `members` the series to add. A group that has both
-    /// floats and histograms at a step, or both kinds of buckets, has nothing there.
+    /// A sum or an average of one group: `cells` are of floats so far, `members` the series to add.
     pub(super) fn sum_or_avg(
         &mut self,
         partial: Partial,
@@ -68,59 +71,65 @@ impl Evaluator {
         members: &[&Series],
         span: Span,
     ) -> Result<Column> {
-        members.iter().for_each(|s| cells.add(&s.values));
-        let mut values = cells.finish();
-        let mut histograms = HistogramColumn::default();
+        self.each(members, |s| {
+            cells.add(&s.values);
+            s.values.len()
+        })?;
+        let mut column = Column { values: cells.finish(), histograms: HistogramColumn::default() };
         let native: Vec<&Series> = members.iter().copied().filter(|s| !s.histograms.is_empty()).collect();
         if native.is_empty() {
-            return Ok(Column { values, histograms });
+            return Ok(column);
         }
-        let steps = values.len();
-        for (step, value) in values.iter_mut().enumerate() {
-            self.stop.check()?;
-            if !is_absent(*value) {
-                // Of whatever else is wrong with such a step there is nothing more to say.
-                if native.iter().any(|s| matches!(s.at(step), Some(Sample::Histogram(_)))) {
-                    self.annotations.mixed_in_aggregation(span);
-                    *value = ABSENT;
+        let mut terms = Vec::new();
+        for step in 0..column.values.len() {
+            terms.clear();
+            for s in &native {
+                if let Some(histogram) = s.histograms.get(step) {
+                    terms.push(Term { first: &s.labels, histogram, count: 1.0 });
                 }
-                continue;
             }
-            if let State::Running(running) = self.histograms_at(partial, &native, step, span) {
-                let result = if partial == Partial::Avg { running.mean() } else { running.sum() };
-                self.hold(result.bytes())?;
-                histograms.set(steps, step, std::sync::Arc::new(result.compacted()));
-            }
+            self.add_up(partial, &terms, &mut column, step, span)?;
         }
-        Ok(Column { values, histograms })
+        Ok(column)
     }
 
-    fn histograms_at(&mut self, partial: Partial, native: &[&Series], step: usize, span: Span) -> State {
-        let mut state = State::None;
-        for s in native {
-            let Some(Sample::Histogram(h)) = s.at(step) else { continue };
-            state = match state {
-                State::None => State::Running(Box::new(Running::new(h))),
-                State::Running(mut running) => match add(partial, &mut running, h) {
-                    Ok(()) => State::Running(running),
-                    Err(()) => {
-                        let metric = s.labels.get(METRIC_NAME).unwrap_or_default();
-                        self.annotations.mixed_buckets(metric, span);
-                        State::Incompatible
-                    }
-                },
-                State::Incompatible => State::Incompatible,
+    /// Sets one step of a group, whose floats are in `column`. A group that has both floats and histograms at a step, or both
+    /// kinds of buckets, has nothing there.
+    fn add_up(
+        &mut self,
+        partial: Partial,
+        terms: &[Term<'_>],
+        column: &mut Column,
+        step: usize,
+        span: Span,
+    ) -> Result<()> {
+        let Some((first, others)) = terms.split_first() else { return Ok(()) };
+        self.stop.check()?;
+        if !is_absent(column.values[step]) {
+            // Prometheus names no other fault of such a step.
+            self.annotations.mixed_in_aggregation(span);
+            column.values[step] = ABSENT;
+            return Ok(());
+        }
+        let is_mean = partial == Partial::Avg;
+        let mut running = Running::new(first.histogram, first.count);
+        for term in others {
+            let added = if is_mean {
+                running.add_to_mean(term.histogram, term.count)
+            } else {
+                running.add_to_sum(term.histogram)
             };
+            if added.is_err() {
+                self.annotations.mixed_buckets(term.first.get(METRIC_NAME).unwrap_or_default(), span);
+                return Ok(());
+            }
         }
-        if let State::Running(running) = &state {
-            let mut notes = Notes::default();
-            running.tell(&mut notes);
-            self.annotations.notes(&mut notes, "", span);
-        }
-        state
+        let mut notes = Notes::default();
+        running.tell(&mut notes);
+        self.annotations.notes(&mut notes, "", span);
+        let result = if is_mean { running.mean() } else { running.sum() };
+        self.hold(result.bytes())?;
+        column.histograms.set(column.values.len(), step, Arc::new(result.compacted()));
+        Ok(())
     }
-}
-
-fn add(partial: Partial, running: &mut Running, h: &Histogram) -> std::result::Result<(), ()> {
-    if partial == Partial::Avg { running.add_to_mean(h) } else { running.add_to_sum(h) }
 }

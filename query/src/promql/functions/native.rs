@@ -303,7 +303,9 @@ pub(in crate::promql) fn eval_steps<'p>(
         let window = windows.at(step);
         let (after, end) = windows.reach(&window);
         let points = samples.window(&mut at, after, end);
-        check(points.len())?;
+        check(
+            points.ts.len() + points.hs.len() * points.hs.last().map_or(0, |h| h.bytes() as usize / size_of::<f64>()),
+        )?;
         let result = match windows.extension {
             Extension::None => eval(function, &points, &window, params(step), notes),
             Extension::Anchored | Extension::Smoothed => {

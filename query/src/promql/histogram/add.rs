@@ -4,6 +4,9 @@ use std::sync::Arc;
 use super::{Buckets, Histogram, ResetHint, bound};
 use crate::promql::functions::kahan::Sum;
 
+/// No sum of as many smaller numbers as there can be series overflows.
+const SAFE_TERM_MAX: f64 = 1e280;
+
 /// Exponential and custom buckets have nothing in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Incompatible;
@@ -75,7 +78,46 @@ impl Histogram {
         self.join(other, -1.0)
     }
 
+    /// Whether a bucket's index means the same bounds in both.
+    pub(in crate::promql) fn has_layout_of(&self, other: &Self) -> bool {
+        self.schema == other.schema && self.zero_threshold == other.zero_threshold && self.bounds() == other.bounds()
+    }
+
+    /// Whether its place among histograms of its layout changes nothing of their sum or mean, besides rounding.
+    pub(in crate::promql) fn adds_in_any_order(&self) -> bool {
+        let has_huge = |numbers: &[f64]| numbers.iter().any(|number| number.abs() > SAFE_TERM_MAX);
+        !(has_huge(&[self.zero_count, self.count, self.sum])
+            || has_huge(&self.positive.count)
+            || has_huge(&self.negative.count)
+            || self.has_bucket_in_zero())
+    }
+
+    /// A sum keeps such a bucket only of its first term.
+    fn has_bucket_in_zero(&self) -> bool {
+        let mut lowest = self.positive.index.first().into_iter().chain(self.negative.index.first());
+        !self.is_custom() && lowest.any(|index| bound(*index, self.schema, &[]) <= self.zero_threshold)
+    }
+
+    /// Whether both are joined bucket by bucket, as most neighbours in a series or a group are.
+    fn has_buckets_of(&self, other: &Self) -> bool {
+        self.has_layout_of(other)
+            && self.positive.index == other.positive.index
+            && self.negative.index == other.negative.index
+            && !other.has_bucket_in_zero()
+    }
+
     fn join(&mut self, other: &Self, sign: f64) -> Result<Outcome, Incompatible> {
+        if self.has_buckets_of(other) {
+            if !self.is_custom() {
+                self.zero_count += sign * other.zero_count;
+            }
+            self.count += sign * other.count;
+            self.sum += sign * other.sum;
+            for (own, theirs) in [(&mut self.positive, &other.positive), (&mut self.negative, &other.negative)] {
+                own.count.iter_mut().zip(&theirs.count).for_each(|(own, theirs)| *own += sign * theirs);
+            }
+            return Ok(Outcome { resets_collide: self.join_hint(other.hint), bounds_reconciled: false });
+        }
         let mut both = Compensated::new(std::mem::take(self));
         let outcome = both.join(other, sign);
         *self = both.total;
@@ -188,6 +230,15 @@ impl Compensated {
         self.total.has_overflow()
     }
 
+    /// The rounding errors as a histogram of the total's layout.
+    pub(in crate::promql) fn remainder(&self) -> Histogram {
+        let mut out = self.total.clone();
+        (out.zero_count, out.count, out.sum) = (self.lost.zero_count, self.lost.count, self.lost.sum);
+        out.positive.count.clone_from(&self.lost.positive);
+        out.negative.count.clone_from(&self.lost.negative);
+        out
+    }
+
     /// The total with what was lost.
     pub fn value(mut self) -> Histogram {
         let (t, lost) = (&mut self.total, &self.lost);
@@ -277,6 +328,9 @@ impl Compensated {
             if theirs.is_empty() {
                 continue;
             }
+            if other.schema == schema && !in_zero(theirs.index[0]) && add_in_place(own, lost, theirs, sign) {
+                continue;
+            }
             let mut theirs_lost = vec![0.0; theirs.index.len()];
             let mut reduced = None;
             if other.schema > schema {
@@ -324,6 +378,28 @@ impl Lost {
         }
         self.positive.iter_mut().chain(&mut self.negative).for_each(|v| *v = f(*v));
     }
+}
+
+/// Adds buckets of the same resolution, if `own` has them all. A sum of many series soon does.
+fn add_in_place(own: &mut Buckets, lost: &mut [f64], theirs: &Buckets, sign: f64) -> bool {
+    if own.index == theirs.index {
+        for ((total, lost), count) in own.count.iter_mut().zip(lost).zip(&theirs.count) {
+            add_to(total, lost, sign * count);
+        }
+        return true;
+    }
+    let mut known = own.index.iter();
+    if !theirs.index.iter().all(|index| known.any(|known| known == index)) {
+        return false;
+    }
+    let mut at = 0;
+    for (index, count) in theirs.iter() {
+        while own.index[at] != index {
+            at += 1;
+        }
+        add_to(&mut own.count[at], &mut lost[at], sign * count);
+    }
+    true
 }
 
 /// Joins two rising lists of buckets of one resolution.

@@ -110,7 +110,7 @@ fn absolute(deltas: &[i64]) -> impl ExactSizeIterator<Item = f64> + '_ {
 }
 
 fn join(spans: &[SpanMessage], mut counts: impl ExactSizeIterator<Item = f64>) -> Result<Buckets> {
-    let mut out = Buckets::default();
+    let mut out = Buckets { index: Vec::with_capacity(counts.len()), count: Vec::with_capacity(counts.len()) };
     let mut next = 0i64;
     for span in spans {
         next += i64::from(span.offset);

@@ -14,13 +14,14 @@ use crate::promql::columns;
 use crate::promql::counts::StepCounts;
 use crate::promql::fragment::{
     CountsMessage, FRAME_BYTES, Frame, NonCounter, NoteMessage, RecordsMessage, SAMPLES_PER_MESSAGE, STEPS_PER_MESSAGE,
-    SamplesMessage, StepCountsMessage, StepHistograms, TotalsMessage, VERSION, VectorMessage,
+    SamplesMessage, StepCountsMessage, StepHistograms, SubtotalMessage, TotalsMessage, VERSION, VectorMessage,
 };
 use crate::promql::functions::native::{Note, Samples};
 use crate::promql::histogram::wire::HistogramMessage;
 use crate::promql::histogram::{Histogram, HistogramColumn};
 use crate::promql::metadata::FamilyMetadata;
 use crate::promql::parser::METRIC_NAME;
+use crate::promql::subtotals::Subtotal;
 
 /// Metrics named in notes of one kind, a fragment: Prometheus shows ten.
 const NON_COUNTERS_MAX: usize = 100;
@@ -145,6 +146,15 @@ impl<'a, 's> Frames<'a, 's> {
             first = end;
         }
         Ok(())
+    }
+
+    pub(super) fn summed(&mut self, series: u64) {
+        self.frame.summed_series += series;
+    }
+
+    pub(super) fn subtotal(&mut self, select: u32, step: usize, subtotal: &Subtotal) -> Result<()> {
+        self.frame.subtotals.push(subtotal.to_message(select, step));
+        self.grew(subtotal.bytes() as usize + size_of::<SubtotalMessage>())
     }
 
     /// What a function says of the series' metric.

@@ -1,7 +1,6 @@
 //! Partial aggregates beside the data.
 //!
-//! Floats are aggregated here. A series with histograms at any step is sent as it is to whoever asked for sums or averages:
-//! mixes of floats, exponential and custom buckets can only be judged with all series of a group together. To counts and
+//! Sums and averages of histograms become [`Subtotals`], because only the asking node can judge a whole group. To counts and
 //! extremes histograms are no more than their presence, so those are settled here.
 use hashbrown::{Equivalent, HashMap};
 use trine_store::model::Labels;
@@ -16,6 +15,7 @@ use crate::promql::functions::is_absent;
 use crate::promql::functions::native::{Column, Note};
 use crate::promql::histogram::HistogramColumn;
 use crate::promql::labels;
+use crate::promql::subtotals::Subtotals;
 
 /// The groups of a partial aggregation, of one shard or of all.
 #[derive(Debug)]
@@ -25,6 +25,10 @@ pub(super) struct Groups {
     labels: Vec<String>,
     steps: usize,
     cells: HashMap<Labels, Cells>,
+    subtotals: Subtotals,
+    /// An asker of 0.3.0 needs each series that has histograms.
+    takes_subtotals: bool,
+    summed_series: u64,
     /// Labels of the group that is being looked for.
     key: Vec<u8>,
     held: Charge,
@@ -47,7 +51,18 @@ impl Groups {
             reason: format!("unknown aggregation {}", group.partial),
         })?;
         let (cells, key) = (HashMap::new(), Vec::new());
-        Ok(Self { partial, without: group.without, labels: group.labels.clone(), steps, cells, key, held })
+        Ok(Self {
+            partial,
+            without: group.without,
+            labels: group.labels.clone(),
+            steps,
+            cells,
+            subtotals: Subtotals::new(steps, held.account()),
+            takes_subtotals: group.takes_subtotals,
+            summed_series: 0,
+            key,
+            held,
+        })
     }
 
     /// Adds one series, or sends it on its own.
@@ -72,12 +87,29 @@ impl Groups {
                         return Ok(());
                     }
                 }
+                Partial::Sum | Partial::Avg if self.takes_subtotals => {
+                    self.add_histograms(series, &column.histograms, left)?;
+                    if !column.has_floats() {
+                        return Ok(());
+                    }
+                }
                 Partial::Sum | Partial::Avg => {
                     return frames.vector(position, series, &[&column.values], &column.histograms, true);
                 }
             }
         }
         self.add_floats(series, &column.values, left)
+    }
+
+    fn add_histograms(&mut self, series: &Labels, column: &HistogramColumn, left: &Left) -> Result<()> {
+        let mut check = left.stop.paced();
+        let mut group = self.subtotals.group(labels::group(series, self.without, &self.labels))?;
+        for (step, histogram) in column.iter() {
+            check(histogram.bytes() as usize / size_of::<f64>())?;
+            group.add(step, series, histogram)?;
+        }
+        self.summed_series += 1;
+        left.hold(self.subtotals.weight)
     }
 
     fn add_floats(&mut self, series: &Labels, column: &[f64], left: &Left) -> Result<()> {
@@ -103,12 +135,26 @@ impl Groups {
     }
 
     /// Takes over the groups of the next shard.
-    pub(super) fn absorb(&mut self, other: Self, left: &Left) -> Result<()> {
-        if self.cells.is_empty() {
+    pub(super) fn absorb(&mut self, mut other: Self, left: &Left) -> Result<()> {
+        if self.cells.is_empty() && self.subtotals.groups.is_empty() {
             *self = other;
             return Ok(());
         }
+        let mut check = left.stop.paced();
+        self.summed_series += other.summed_series;
+        for (key, steps) in other.subtotals.groups {
+            let mut group = self.subtotals.group(key)?;
+            for (step, list) in steps.into_iter().enumerate() {
+                for subtotal in list {
+                    check(subtotal.bytes() as usize / size_of::<f64>())?;
+                    other.subtotals.held.sub(subtotal.bytes());
+                    group.merge(step, subtotal)?;
+                }
+            }
+            left.hold(self.subtotals.weight)?;
+        }
         for (key, cells) in other.cells {
+            check(self.steps + key.as_bytes().len())?;
             if let Some(known) = self.cells.get_mut(&key) {
                 known.absorb(cells);
                 continue;
@@ -124,6 +170,7 @@ impl Groups {
         if other.steps == self.steps {
             return self.absorb(other, left);
         }
+        debug_assert!(other.subtotals.groups.is_empty(), "parts of a grid have only floats");
         for (key, cells) in other.cells {
             self.merge_at(first, &key, &cells.columns(), left)?;
         }
@@ -158,13 +205,24 @@ impl Groups {
         groups.filter(|(_, columns)| columns.iter().any(|c| c.iter().any(|v| !is_absent(*v)))).collect()
     }
 
-    pub(super) fn send(mut self, position: u32, frames: &mut Frames<'_, '_>) -> Result<()> {
+    pub(super) fn send(mut self, position: u32, left: &Left, frames: &mut Frames<'_, '_>) -> Result<()> {
+        let mut check = left.stop.paced();
+        frames.summed(self.summed_series);
+        for (step, list) in self.subtotals.groups.into_values().flat_map(|steps| steps.into_iter().enumerate()) {
+            for subtotal in list {
+                check(subtotal.bytes() as usize / size_of::<f64>())?;
+                frames.subtotal(position, step, &subtotal)?;
+                // An asker on this node charges the same account.
+                self.subtotals.held.sub(subtotal.bytes());
+            }
+        }
         // The columns of the group that is being sent.
         self.held.add(Cells::values_count(self.partial, self.steps) * size_of::<f64>() as u64)?;
         let mut sorted: Vec<(Labels, Cells)> = self.cells.into_iter().collect();
         sorted.sort_by(|a, b| labels::compare(&a.0, &b.0));
         let none = HistogramColumn::default();
         sorted.into_iter().try_for_each(|(key, cells)| {
+            check(self.steps + key.as_bytes().len())?;
             let columns = cells.columns();
             let columns: Vec<&[f64]> = columns.iter().map(Vec::as_slice).collect();
             frames.vector(position, &key, &columns, &none, false)

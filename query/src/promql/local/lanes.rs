@@ -83,7 +83,7 @@ impl Job {
 
     fn shard(&self, at: usize, sink: &mut Sink<'_>) -> Result<ShardDone> {
         let shard = &self.shards[at];
-        let source = StoreSource { view: &shard.metrics, tenant: &self.tenant };
+        let source = StoreSource { view: &shard.metrics, tenant: &self.tenant, stop: &self.limits.stop };
         self.selects.over(shard.shard, &source, &self.limits, &self.left, sink)
     }
 

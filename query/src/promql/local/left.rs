@@ -5,6 +5,7 @@ use super::too_many_samples;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::promql::fragment::Request;
+use crate::stop::Stop;
 
 /// Counts down; shared by the threads that work on a fragment.
 #[derive(Debug)]
@@ -14,6 +15,8 @@ pub(super) struct Left {
     sent: AtomicU64,
     held_max: u64,
     reply_bytes: AtomicU64,
+    /// The time that is left.
+    pub(super) stop: Stop,
 }
 
 impl Left {
@@ -23,6 +26,7 @@ impl Left {
             sent: AtomicU64::new(request.samples_max),
             held_max: request.samples_max,
             reply_bytes: AtomicU64::new(limits.reply_bytes_max),
+            stop: limits.stop.clone(),
         }
     }
 

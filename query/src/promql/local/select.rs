@@ -154,7 +154,7 @@ impl Merged {
         frames.read(self.0.samples_read);
         for (position, groups) in (0..).zip(self.0.groups) {
             if let Some(groups) = groups {
-                groups.send(position, &mut frames)?;
+                groups.send(position, left, &mut frames)?;
             }
         }
         for (position, counted) in (0..).zip(self.0.counts) {

@@ -52,7 +52,12 @@ impl SelectPlan {
             SelectKind::Steps { function, params } => (steps(function, params), None),
             SelectKind::Groups { function, params, partial, without, labels } => (
                 steps(function, params),
-                Some(fragment::Group { partial: *partial as u32, without: *without, labels: labels.clone() }),
+                Some(fragment::Group {
+                    partial: *partial as u32,
+                    without: *without,
+                    labels: labels.clone(),
+                    takes_subtotals: true,
+                }),
             ),
         };
         let matchers = fragment::put_matchers(&self.matchers);

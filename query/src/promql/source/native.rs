@@ -50,7 +50,7 @@ impl<'a> Reader<'a> {
 
     /// Fills in the histograms of a series whose floats are there already.
     pub(super) fn histograms_into(&mut self, series: &Series, samples: &mut Samples) -> Result<()> {
-        let mut all = decode(series)?;
+        let mut all = decode(series, usize::MAX)?;
         // Of two samples at one time the float stays: that is what a reader of floats has always seen.
         all.retain(|(time_ms, ..)| samples.times_ms.binary_search(time_ms).is_err());
         if all.is_empty() {
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
     fn read_before(&mut self) -> Result<HashMap<Labels, Before>> {
         let end = self.range.0.saturating_sub(1);
         let range = (end.saturating_sub(BEFORE_MS), end);
-        let StoreSource { view, tenant } = self.source;
+        let StoreSource { view, tenant, stop } = self.source;
         let mut out = HashMap::new();
         let (mut times, mut values) = (Vec::new(), Vec::new());
         for batch in view.select_in_batches(tenant, self.matchers, range, self.memory).map_err(read_error)? {
@@ -91,7 +91,8 @@ impl<'a> Reader<'a> {
                 if !HISTOGRAMS.iter().any(|kind| series.has(*kind)) {
                     continue;
                 }
-                let Some((time_ms, h, _)) = decode(&series)?.pop() else { continue };
+                stop.check()?;
+                let Some((time_ms, h, _)) = decode(&series, 1)?.pop() else { continue };
                 series.samples_into(&mut times, &mut values).map_err(read_error)?;
                 let before = match times.last() {
                     Some(float_ms) if *float_ms >= time_ms => (*float_ms, None),
@@ -107,8 +108,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Time, histogram and start timestamp of all records, by time.
-fn decode(series: &Series) -> Result<Vec<(i64, Histogram, i64)>> {
+/// Time, histogram and start timestamp of the last `count` records of each kind, by time.
+fn decode(series: &Series, count: usize) -> Result<Vec<(i64, Histogram, i64)>> {
     let mut out: Vec<(i64, Histogram, i64)> = Vec::new();
     let mut blobs = Vec::new();
     for kind in HISTOGRAMS {
@@ -117,7 +118,8 @@ fn decode(series: &Series) -> Result<Vec<(i64, Histogram, i64)>> {
         }
         series.blobs_into(kind, &mut blobs).map_err(read_error)?;
         let is_first = out.is_empty();
-        for (time_ms, payload) in blobs.drain(..) {
+        let skipped = blobs.len().saturating_sub(count);
+        for (time_ms, payload) in blobs.drain(..).skip(skipped) {
             let (h, start_ms) = decode_stored(&payload)?;
             out.push((time_ms, h, start_ms));
         }

@@ -22,7 +22,7 @@ pub(super) fn sum(points: &Points<'_>, notes: &mut Notes) -> Option<Out> {
     match only_kind(points, notes)? {
         Ok(floats) => Some(Out::Float(over_time::sum(floats))),
         Err(histograms) => {
-            let mut total = Running::new(&histograms[0]);
+            let mut total = Running::new(&histograms[0], 1.0);
             for h in &histograms[1..] {
                 total.add_to_sum(h).map_err(|()| notes.add(Note::MixedExponentialCustom)).ok()?;
             }
@@ -36,9 +36,9 @@ pub(super) fn avg(points: &Points<'_>, notes: &mut Notes) -> Option<Out> {
     match only_kind(points, notes)? {
         Ok(floats) => Some(Out::Float(over_time::avg(floats))),
         Err(histograms) => {
-            let mut total = Running::new(&histograms[0]);
+            let mut total = Running::new(&histograms[0], 1.0);
             for h in &histograms[1..] {
-                total.add_to_mean(h).map_err(|()| notes.add(Note::MixedExponentialCustom)).ok()?;
+                total.add_to_mean(h, 1.0).map_err(|()| notes.add(Note::MixedExponentialCustom)).ok()?;
             }
             total.tell(notes);
             Some(Out::of(total.mean()))
@@ -58,10 +58,11 @@ pub(in crate::promql) struct Running {
 }
 
 impl Running {
-    pub(in crate::promql) fn new(first: &Histogram) -> Self {
+    /// `first` is the sum of `count` histograms.
+    pub(in crate::promql) fn new(first: &Histogram, count: f64) -> Self {
         let mut out = Self {
             total: Compensated::new(first.clone()),
-            count: 1.0,
+            count,
             incremental: false,
             reset: false,
             not_reset: false,
@@ -88,10 +89,10 @@ impl Running {
         Ok(())
     }
 
-    /// As [`Self::add_to_sum`].
-    pub(in crate::promql) fn add_to_mean(&mut self, h: &Histogram) -> Result<(), ()> {
+    /// Adds the sum of `count` histograms. Fails like [`Self::add_to_sum`].
+    pub(in crate::promql) fn add_to_mean(&mut self, h: &Histogram, count: f64) -> Result<(), ()> {
         self.see(h.hint);
-        self.count += 1.0;
+        self.count += count;
         if !self.incremental {
             let mut next = self.total.clone();
             let outcome = next.add(h).map_err(drop)?;
@@ -101,9 +102,9 @@ impl Running {
                 return Ok(());
             }
             self.incremental = true;
-            self.total.div(self.count - 1.0);
+            self.total.div(self.count - count);
         }
-        self.total.mul((self.count - 1.0) / self.count);
+        self.total.mul((self.count - count) / self.count);
         let mut part = h.clone();
         part.div(self.count);
         let outcome = self.total.add(&part).map_err(drop)?;
