@@ -1,17 +1,22 @@
 //! Runs a query: parse, plan, fetch, evaluate.
+mod slices;
+
 use std::sync::Arc;
 use std::time::Instant;
 
 use trine_store::model::Labels;
 
+use self::slices::SeenSeries;
 use super::annotations::Annotations;
 use super::ast::{Expr, ValueType};
+use super::counts::StepCounts;
 use super::eval::{self, Counts, Evaluator, Series, Val, drop_names};
 use super::fetch::{self, RawSeries, Replies};
 use super::functions::is_absent;
 use super::functions::native::Note;
+use super::local::{holds_too_much, too_many_samples};
 use super::plan::{self, Grid, InfoPlan, Plan, SelectPlan};
-use super::value::{Answer, MatrixSeries, Phases, Stats, Value, VectorSample};
+use super::value::{Answer, MatrixSeries, Stats, Value, VectorSample};
 use super::{SAMPLES_MAX, labels, parser};
 use crate::error::{Error, Result};
 use crate::memory::Charge;
@@ -108,20 +113,80 @@ async fn run(
     let plan = plan::plan_with(expr, &request, &|matchers| scatter.splits_series(matchers), scatter.has_filters())?;
     let samples_max = request.samples_max;
     if plan.grid.count as u64 > samples_max {
-        return Err(super::local::too_many_samples());
+        return Err(too_many_samples());
     }
+    let planning = started.elapsed();
+    let (grid, may_slice) = (plan.grid, slices::are_possible(&plan, scatter.has_filters()));
+    let query = Query { scatter, ctx, text, expr, request, held_before: ctx.memory.held_bytes() };
+    let evaluated = evaluate(&query, plan, samples_max, Annotations::default(), None).await;
+    let mut outcome = match evaluated {
+        Err(error) if may_slice && holds_too_much(&error) => Box::pin(slices::run(&query, grid)).await?,
+        evaluated => evaluated?,
+    };
+    let phases = &mut outcome.stats.phases;
+    (phases.plan, phases.fetch) = (planning, started.elapsed().saturating_sub(planning + phases.evaluate));
+    Ok(outcome.into_answer(text, limit))
+}
+
+/// A parsed query, and the way to its data.
+struct Query<'a> {
+    scatter: &'a Arc<dyn Scatter>,
+    ctx: &'a QueryContext,
+    text: &'a str,
+    expr: &'a Expr,
+    request: plan::Request,
+    /// Bytes that the caller holds of the query's account.
+    held_before: u64,
+}
+
+/// The result of a plan, before it is cut and its annotations are worded.
+struct Outcome {
+    value: Value,
+    annotations: Annotations,
+    stats: Stats,
+    step_counts: Option<StepCounts>,
+    completeness: Completeness,
+    held: Charge,
+}
+
+impl Outcome {
+    fn into_answer(self, text: &str, limit: usize) -> Answer {
+        let Self { mut value, annotations, stats, step_counts, completeness, held } = self;
+        let truncated = truncate(&mut value, limit);
+        let (mut warnings, infos) = annotations.texts(text);
+        warnings.extend(completeness.warnings());
+        if truncated {
+            warnings.push("results truncated due to limit".to_owned());
+        }
+        Answer { value, warnings, infos, stats, step_counts, completeness, truncated, held: Arc::new(held) }
+    }
+}
+
+/// Fetches and evaluates a plan. `annotations` and `seen` are those of earlier slices.
+async fn evaluate(
+    query: &Query<'_>,
+    plan: Plan,
+    samples_max: u64,
+    annotations: Annotations,
+    seen: Option<&mut SeenSeries>,
+) -> Result<Outcome> {
+    let Query { scatter, ctx, text, request, .. } = *query;
     let is_range = request.step_ms != 0;
     #[expect(clippy::disallowed_methods, reason = "the phases of a query are timed for its statistics")]
     let planned = Instant::now();
     let replies = fetch::fetch(scatter, ctx, &plan.selects, samples_max).await?;
+    if let Some(seen) = seen {
+        seen.add(&plan.selects, &replies)?;
+    }
     let mut fetching = planned.elapsed();
     let stop = Stop::at(ctx.deadline);
     let _waiting = stop.on_drop();
     let fetched_bytes: u64 = replies.data.iter().map(|(_, held)| held.bytes()).sum();
     let is_light = text.len() <= LIGHT_TEXT_BYTES && plan.grid.count <= LIGHT_STEPS && plan.root.is_light();
     let is_light = is_light && fetched_bytes <= LIGHT_FETCHED_BYTES;
-    let (infos, text) = (plan.infos.clone(), text.to_owned());
+    let infos = plan.infos.clone();
     let mut evaluation = Evaluation::new(plan, (stop, ctx.memory.open()), (is_range, ctx.count_steps), samples_max);
+    evaluation.evaluator.annotations = annotations;
     evaluation.take(replies)?;
     for info in infos {
         let asking = move || evaluation.ask(&info);
@@ -134,11 +199,10 @@ async fn run(
         fetching += began.elapsed();
         evaluation.take(replies)?;
     }
-    let finish = move || evaluation.finish(&text, limit);
-    let mut answer = if is_light { finish()? } else { off_thread(ctx, finish).await? };
-    answer.stats.phases =
-        Phases { plan: planned - started, fetch: fetching, evaluate: planned.elapsed().saturating_sub(fetching) };
-    Ok(answer)
+    let finish = move || evaluation.finish();
+    let mut outcome = if is_light { finish()? } else { off_thread(ctx, finish).await? };
+    outcome.stats.phases.evaluate = planned.elapsed().saturating_sub(fetching);
+    Ok(outcome)
 }
 
 /// A plan that is being evaluated.
@@ -205,30 +269,24 @@ impl Evaluation {
     }
 
     /// Evaluates the whole, of which everything is fetched.
-    fn finish(self, text: &str, limit: usize) -> Result<Answer> {
+    fn finish(self) -> Result<Outcome> {
         let Self { plan, mut evaluator, mut stats, completeness, samples_max } = self;
         let is_range = evaluator.is_range;
         let value = evaluator.eval(&plan.root, &plan.grid)?;
         stats.samples_peak = samples_max - evaluator.least_left;
         let mut held = evaluator.held;
-        let mut value = answer(value, &plan.grid, is_range, &mut held)?;
-        let truncated = truncate(&mut value, limit);
-        let (mut warnings, infos) = evaluator.annotations.texts(text);
-        warnings.extend(completeness.warnings());
-        if truncated {
-            warnings.push("results truncated due to limit".to_owned());
-        }
+        let value = answer(value, &plan.grid, is_range, &mut held, &evaluator.stop)?;
         let step_counts = evaluator.counts.map(Counts::finish);
-        Ok(Answer { value, warnings, infos, stats, step_counts, completeness, truncated, held: Arc::new(held) })
+        Ok(Outcome { value, annotations: evaluator.annotations, stats, step_counts, completeness, held })
     }
 }
 
 /// The value in the answer's shape; `held` is its charge before and after.
-fn answer(value: Val, grid: &Grid, is_range: bool, held: &mut Charge) -> Result<Value> {
+fn answer(value: Val, grid: &Grid, is_range: bool, held: &mut Charge, stop: &Stop) -> Result<Value> {
     let last = |values: &[f64]| values.first().copied().unwrap_or(f64::NAN);
     Ok(match (value, is_range) {
         (Val::Scalar(values), false) => Value::Scalar(grid.start_ms, last(&values)),
-        (Val::Scalar(values), true) => matrix(vec![Series::of(Labels::empty(), false, values)], grid, held)?,
+        (Val::Scalar(values), true) => matrix(vec![Series::of(Labels::empty(), false, values)], grid, held, stop)?,
         (Val::Text(text), _) => Value::String(grid.start_ms, text),
         (Val::Vector(series), false) => {
             let element = |s: Series| {
@@ -238,7 +296,7 @@ fn answer(value: Val, grid: &Grid, is_range: bool, held: &mut Charge) -> Result<
             };
             Value::Vector(drop_names(series)?.into_iter().filter(|s| s.at(0).is_some()).map(element).collect())
         }
-        (Val::Vector(series), true) => matrix(drop_names(series)?, grid, held)?,
+        (Val::Vector(series), true) => matrix(drop_names(series)?, grid, held, stop)?,
         (Val::Matrix(series), _) => {
             let mut out = Vec::with_capacity(series.len());
             for RawSeries { labels, samples } in series {
@@ -257,9 +315,11 @@ fn answer(value: Val, grid: &Grid, is_range: bool, held: &mut Charge) -> Result<
 /// Bytes of a point of the answer.
 const POINT_BYTES: usize = size_of::<(i64, f64)>();
 
-fn matrix(series: Vec<Series>, grid: &Grid, held: &mut Charge) -> Result<Value> {
+fn matrix(series: Vec<Series>, grid: &Grid, held: &mut Charge, stop: &Stop) -> Result<Value> {
     let mut out: Vec<MatrixSeries> = Vec::new();
+    let mut check = stop.paced();
     for s in series {
+        check(grid.count)?;
         let count = s.values.iter().filter(|v| !is_absent(**v)).count();
         let histograms: Vec<_> = s.histograms.iter().map(|(step, h)| (grid.at(step), h.clone())).collect();
         if count == 0 && histograms.is_empty() {

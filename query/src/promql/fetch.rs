@@ -76,6 +76,24 @@ pub(super) struct Replies {
     pub completeness: Completeness,
 }
 
+impl Replies {
+    /// Calls `each` with the series and the groups of floats that [`Stats::series`] counts, and a number for their selector.
+    pub(super) fn for_each_series(&self, selects: &[SelectPlan], mut each: impl FnMut(usize, &Labels)) {
+        let mut next = 0;
+        for ((fetched, _), place) in self.data.iter().zip(distinct(selects).1) {
+            if place < next {
+                continue;
+            }
+            next += 1;
+            match fetched {
+                Fetched::Samples(all) => all.iter().for_each(|raw| each(place, &raw.labels)),
+                Fetched::Vectors(all) => all.iter().for_each(|(labels, _)| each(place, labels)),
+                Fetched::Groups { cells, .. } => cells.iter().for_each(|(labels, _)| each(place, labels)),
+            }
+        }
+    }
+}
+
 fn corrupt(reason: impl Into<String>) -> Error {
     Error::Corrupt { what: "PromQL frame", reason: reason.into() }
 }

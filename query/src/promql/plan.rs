@@ -200,6 +200,17 @@ pub(super) fn plan_with(expr: &Expr, request: &Request, is_split: IsSplit<'_>, h
     } else {
         Grid::new(request.start_ms, request.end_ms, request.step_ms)
     };
+    plan_on(grid, expr, request, is_split, has_filters)
+}
+
+/// Plans some steps of a request. `start()`, `end()` and `range()` still mean the whole request.
+pub(super) fn plan_on(
+    grid: Grid,
+    expr: &Expr,
+    request: &Request,
+    is_split: IsSplit<'_>,
+    has_filters: bool,
+) -> Result<Plan> {
     let mut planner = Planner {
         request: *request,
         selects: Vec::new(),

@@ -3,6 +3,7 @@ mod engine;
 mod info;
 mod local;
 mod memory;
+mod panels;
 mod statistics;
 mod stored;
 
