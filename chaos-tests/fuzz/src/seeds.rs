@@ -63,7 +63,13 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "promql_ask" => asked(Language::PromQl),
         "logql_ask" => asked(Language::LogQl),
         "traceql_ask" => asked(Language::TraceQl),
-        "promql_frame" => framed(Language::PromQl, 8),
+        "promql_frame" => {
+            let subtotals: &[u8] = include_bytes!("../../../query/tests/fixtures/subtotals-level-4.bin");
+            let mut seeds = framed(Language::PromQl, 8);
+            // Choice 1 asks for a sum.
+            seeds.push([&[1][..], &split::join([subtotals])].concat());
+            seeds
+        }
         "logql_frame" => framed(Language::LogQl, 12),
         "traceql_frame" => framed(Language::TraceQl, 2),
         "remote_write_v1" => vec![sample::metrics(sample::NOW_S), exemplar_and_histogram()],

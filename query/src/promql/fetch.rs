@@ -163,19 +163,24 @@ pub(super) async fn stream(
     Ok(completeness)
 }
 
-type Items = BoxStream<'static, Result<Item>>;
+/// The replies to a request.
+struct Items {
+    stream: BoxStream<'static, Result<Item>>,
+    /// It has the sets of the request's filters.
+    _scatter: Arc<dyn Scatter>,
+}
 
 async fn send(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, request: &Request) -> Result<Items> {
     let (filters, range_ns) =
         if scatter.has_filters() { super::filters::of_request(request)? } else { Default::default() };
     let scatter = crate::scatter::filtered(scatter, ctx, Ok(filters), range_ns).await?;
     let fragment = Fragment { language: Language::PromQl, payload: Bytes::from(request.encode_to_vec()) };
-    Ok(scatter.scatter(ctx, fragment))
+    Ok(Items { stream: scatter.scatter(ctx, fragment), _scatter: scatter })
 }
 
 /// Waits for a frame. Other items go into `completeness`.
 async fn next_frame(items: &mut Items, ctx: &QueryContext, completeness: &mut Completeness) -> Result<Option<Bytes>> {
-    while let Some(item) = items.next().await {
+    while let Some(item) = items.stream.next().await {
         match item? {
             Item::Frame(bytes) => {
                 aside::weigh(ctx, bytes.len() as u64).await?;
