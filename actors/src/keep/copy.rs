@@ -104,7 +104,9 @@ impl Copier {
         let limits = FragmentLimits::new(u64::MAX, deadline, self.context.budget.queries.account());
         // An answer of another node does not tell damage from an outage of its bucket.
         let strict = !leniency.damage || self.context.meta().tier.is_enabled || self.context.cold.is_used();
-        let mut job = Job::new(self, QueryContext { strict, ..QueryContext::new(tenant.clone(), deadline, memory) });
+        let slots = self.context.slots.clone();
+        let mut job =
+            Job::new(self, QueryContext { strict, slots, ..QueryContext::new(tenant.clone(), deadline, memory) });
         job.leniency = leniency;
         let target = Some(job.target.clone());
         let mut ask = TracesAsk {
