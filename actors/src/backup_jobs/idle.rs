@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 
 use super::{admit, blocking};
 use crate::backup::{BackupError, id_of};
@@ -44,17 +44,20 @@ fn wanted(now: &Situation) -> Vec<(IdleFolder, Vec<String>)> {
     keys
 }
 
-/// The operator may remove or lock a folder that the cluster has left. That must not raise an alert without an end.
+/// The operator may remove or reuse a folder that the cluster has left. That is no failure.
 async fn step(context: Arc<NodeContext>, folder: IdleFolder, successors: Vec<String>) -> Result<Next, Failure> {
     match look_after(&context, &folder, successors).await {
-        Ok(pause) => return Ok(Next::After(pause)),
-        Err(error) if error.may_retry() => return Err(error.into()),
+        Ok(pause) => Ok(Next::After(pause)),
+        Err(error) if error.may_retry() => Err(error.into()),
         Err(error @ (BackupError::NotABackup { .. } | BackupError::OtherCluster { .. })) => {
             debug!(%error, "a former backup directory is gone");
+            Ok(Next::After(PAUSE_MAX))
         }
-        Err(error) => warn!(%error, "a directory without a schedule is not kept up; mend it, or remove it"),
+        Err(error) => {
+            let failure = Failure::to("look after a directory without a schedule (mend it, or remove it)", &error);
+            Err(failure.lasting().retry_after(PAUSE_MAX / 4))
+        }
     }
-    Ok(Next::After(PAUSE_MAX))
 }
 
 /// Returns the pause until the next look. It takes a ticket only to write, so that a finished folder stays untouched.

@@ -256,10 +256,30 @@ async fn confirm(client: &Client, json: bool) -> Result<(), Error> {
     tell(&restore, json, text)
 }
 
+/// Returns `None` for a node of 0.2.0, which lacks the route.
+async fn tier_of(client: &Client) -> Result<Option<AdminTier>, Error> {
+    let no_answer = |error: reqwest::Error| client.no_answer(&error);
+    let reply = client.request(Method::GET, "/admin/v1/tier").send().await.map_err(no_answer)?;
+    let status = reply.status();
+    if status.is_success() {
+        return reply.json().await.map(Some).map_err(no_answer);
+    }
+    if status == reqwest::StatusCode::NOT_FOUND && client.older_release().await.is_some() {
+        return Ok(None);
+    }
+    Err(client.refused(status, &reply.bytes().await.map_err(no_answer)?).await)
+}
+
 async fn stop(client: &Client, path: &str, json: bool) -> Result<(), Error> {
     let ended: Option<AdminBackupSchedule> = client.call(client.request(Method::DELETE, path)).await?;
-    // The stop has succeeded, and a node of 0.2.0 lacks this route.
-    let tier: Option<AdminTier> = client.call(client.request(Method::GET, "/admin/v1/tier")).await.ok();
+    // The stop has succeeded, so a failure here is only a warning.
+    let tier = match tier_of(client).await {
+        Ok(tier) => tier,
+        Err(error) => {
+            super::settings::warn(&[format!("The tier's schedule is unknown; `trine admin tier` shows it: {error}")])?;
+            None
+        }
+    };
     let (folder, remaining) = tier.map(|tier| (tier.folder, tier.backups_to)).unwrap_or_default();
     let text = match &ended {
         Some(schedule) => {

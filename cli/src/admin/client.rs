@@ -98,7 +98,7 @@ impl Client {
     }
 
     /// The node's release, if it is older than this program.
-    async fn older_release(&self) -> Option<String> {
+    pub(super) async fn older_release(&self) -> Option<String> {
         let request = self.request(Method::GET, "/admin/v1/cluster").timeout(Duration::from_secs(10));
         let AdminCluster { version, .. } = request.send().await.ok()?.json().await.ok()?;
         (number_of(&version) < Level::NEWEST.number()).then(|| printable(release_of(&version)))
