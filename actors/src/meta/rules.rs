@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use trine_store::fair::{Limit, Standing, Verdict};
 use trine_store::model::TENANT_BYTES_MAX;
 
 use super::command::Reply;
@@ -17,6 +18,8 @@ const GROUP_BYTES_MAX: usize = 1 << 20;
 const TENANT_GROUPS_BYTES_MAX: usize = 4 << 20;
 /// Bytes of all groups. The metadata is written twice with each export, and travels in one message to a new replica.
 const GROUPS_BYTES_MAX: usize = 16 << 20;
+/// Room beyond that for small tenants, from level 4 on. No stored group yields (ADR 0067).
+const RESERVE_BYTES: u64 = 2 << 20;
 /// Memory that a group takes besides its texts.
 const OVERHEAD_BYTES: usize = 128;
 
@@ -95,8 +98,18 @@ impl StoredGroups {
         self.changes += 1;
     }
 
+    /// Whether a tenant with `used` bytes gets `grown` more.
+    fn has_room(&self, used: u64, grown: u64, level: Level) -> bool {
+        let reserve = if level >= Level::FOURTH { RESERVE_BYTES } else { 0 };
+        let tenants = self.groups.chunk_by(|a, b| a.tenant == b.tenant).count() as u64 + u64::from(used == 0);
+        // The order of arrival is not stored, so all bytes of the tenant may have come from the reserve.
+        let standing = Standing { total: self.bytes() as u64, tenants, used, borrowed: used };
+        let verdict = Limit { capacity: GROUPS_BYTES_MAX as u64, reserve }.judge(standing, grown);
+        matches!(verdict, Verdict::Fits | Verdict::Borrows)
+    }
+
     /// Stores a group in the place of the one of its name. Repeating it changes nothing.
-    fn store(&mut self, group: StoredGroup) -> Result<(), Refusal> {
+    fn store(&mut self, group: StoredGroup, level: Level) -> Result<(), Refusal> {
         let place = self.groups.binary_search_by(|known| known.key().cmp(&group.key()));
         if place.is_ok_and(|at| *self.groups[at] == group) {
             return Ok(());
@@ -109,7 +122,7 @@ impl StoredGroups {
             if tenant_bytes + grown > TENANT_GROUPS_BYTES_MAX {
                 return Err(Refusal::TenantRulesFull { tenant: group.tenant, bytes_max: TENANT_GROUPS_BYTES_MAX });
             }
-            if self.bytes() + grown > GROUPS_BYTES_MAX {
+            if !self.has_room(tenant_bytes as u64, grown as u64, level) {
                 return Err(Refusal::RulesFull { bytes_max: GROUPS_BYTES_MAX });
             }
         }
@@ -152,7 +165,7 @@ impl MetaState {
         }
         group.check()?;
         let rules = Arc::make_mut(&mut self.rules);
-        rules.store(group)?;
+        rules.store(group, self.level)?;
         Ok(Reply::Changes(rules.changes))
     }
 

@@ -84,3 +84,17 @@ fn a_refusal_names_the_limit() {
     assert_eq!(refused, Reply::Refused(Refusal::RulesFull { bytes_max: GROUPS_BYTES_MAX }));
     assert!(m.rules.bytes() <= GROUPS_BYTES_MAX);
 }
+
+#[test]
+fn six_large_tenants_leave_room_for_a_small_one_from_level_4_on() {
+    for (level, has_room) in [(Level::THIRD, false), (Level::FOURTH, true)] {
+        let mut m = MetaState { level, ..MetaState::default() };
+        for tenant in ["a", "b", "c", "d", "e", "f"] {
+            for name in 0..100 {
+                store(&mut m, group(tenant, "n", &name.to_string(), 50_000));
+            }
+        }
+        let reply = store(&mut m, group("quiet", "n", "g", 60_000));
+        assert_eq!(matches!(reply, Reply::Changes(_)), has_room, "{reply:?} with {} bytes", m.rules.bytes());
+    }
+}
