@@ -14,6 +14,7 @@ mod outage;
 mod past;
 mod places;
 mod progress;
+mod refusals;
 mod restore;
 mod results;
 mod saved;
@@ -40,7 +41,9 @@ use trine_collect::live::Configuration;
 use trine_collect::panics::{ChildPanics, RESTART_PAUSE};
 use trine_collect::scrape::Unstored;
 use trine_query::go::template::url_encode;
+use trine_query::memory::Account;
 use trine_query::panics;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_stored_group};
 use trine_query::rules::overlay::Overlay;
@@ -55,7 +58,7 @@ use crate::ingest::router::Router;
 use crate::ingest::spread::Spreader;
 use crate::integrity::ledger::NodeLedger;
 use crate::jobs::{Job, JobSpec, Jobs};
-use crate::meta::StoredGroups;
+use crate::meta::{StoredGroup, StoredGroups};
 use crate::scatter::ClusterScatter;
 use crate::shard::ShardHandle;
 pub use backfill::{BackfillError, BackfillWish};
@@ -65,7 +68,8 @@ use labels::Differing;
 use notifier::{Notifier, QueueLimits};
 use outage::{Cadence, Outage};
 pub use past::{Backtest, PastRules, TooMany};
-use places::Lanes;
+use places::{Lanes, Places};
+use refusals::Refusals;
 use saved::Saved;
 pub use silences::SilenceError;
 pub use states::{GroupCounts, Last, RuledGroup, Shown};
@@ -74,12 +78,16 @@ pub use states::{GroupCounts, Last, RuledGroup, Shown};
 const FILES_PATIENCE: Duration = Duration::from_secs(60);
 /// Interval at which a node looks which groups it owns.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Groups of a tenant that write results or states at a time. Thousands would fill the shards' queues in front of other writes.
+const WRITES_OF_TENANT: usize = 32;
+/// Usual size of one write of many results. A large group would take all the memory for writes in flight.
+const WRITE_BYTES: usize = 2 << 20;
 
 /// Panics of groups outside of their rules, and of the senders of alerts.
 static PANICS: ChildPanics = ChildPanics::none();
 
 /// Everything besides the rules that their evaluation depends on.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Around {
     /// Interval of groups without their own, in ms.
     interval_ms: u64,
@@ -89,6 +97,11 @@ pub(crate) struct Around {
 }
 
 impl Around {
+    /// Keeps an equal value, which lets running groups continue.
+    fn or_equal(self, before: &Arc<Self>) -> Arc<Self> {
+        if **before == self { before.clone() } else { Arc::new(self) }
+    }
+
     /// A link to the view of an expression. For PromQL and the default tenant, it is the one that Prometheus makes.
     fn link(&self, tenant: &str, language: Language, expr: &str) -> String {
         let (base, expr) = (self.external_url.trim_end_matches('/'), url_encode(expr));
@@ -104,9 +117,31 @@ impl Around {
 #[derive(Debug, Default)]
 pub(crate) struct Wanted {
     groups: BTreeMap<GroupKey, Arc<PlannedGroup>>,
+    /// The texts of the stored ones, so that a change reads only the changed groups.
+    texts: BTreeMap<GroupKey, Arc<StoredGroup>>,
     around: Arc<Around>,
+    /// Takes the place of `around` for tenants with recording rules. Their intervals must not restart or delay others' groups.
+    of_tenants: BTreeMap<Arc<str>, Arc<Around>>,
     /// The receivers of the same configuration as the groups and the external labels.
     remote_write: Arc<RemoteWrites>,
+}
+
+impl Wanted {
+    fn around_of(&self, tenant: &str) -> &Arc<Around> {
+        self.of_tenants.get(tenant).unwrap_or(&self.around)
+    }
+}
+
+/// The longest interval of each tenant's recording rules. `interval_ms` is that of groups without their own.
+fn recording_intervals_ms(groups: &BTreeMap<GroupKey, Arc<PlannedGroup>>, interval_ms: u64) -> BTreeMap<Arc<str>, u64> {
+    let mut out = BTreeMap::new();
+    for (key, planned) in groups {
+        if planned.group.rules.iter().any(|rule| matches!(rule.kind, Kind::Record(_))) {
+            let longest_ms = out.entry(key.tenant.clone()).or_insert(0);
+            *longest_ms = planned.group.interval_ms.unwrap_or(interval_ms).max(*longest_ms);
+        }
+    }
+    out
 }
 
 /// Evaluates the groups that this node owns.
@@ -119,6 +154,7 @@ pub(crate) struct Ruler {
     registers: ClusterRegisters,
     spreader: Arc<Spreader>,
     lanes: Lanes,
+    writing: Places,
     past_places: Arc<Semaphore>,
     pub(crate) configuration: Configuration,
     pub(crate) notifier: Notifier,
@@ -180,6 +216,7 @@ impl Ruler {
             registers: ClusterRegisters::new(context.clone()),
             spreader,
             lanes: Lanes::new(context.config.pool_threads.max(2)),
+            writing: Places::new(WRITES_OF_TENANT),
             past_places: Arc::new(Semaphore::new(past::AT_ONCE)),
             configuration: config
                 .operator
@@ -225,9 +262,12 @@ impl Ruler {
                     let announced = if is_missing { Peer::UNCONFIGURED.to_owned() } else { labels::announced(&loaded) };
                     gossip.announce_labels(&announced);
                 }
-                self.want(&loaded, differing.without(&loaded.config.global.external_labels), &groups);
+                let external_labels = differing.without(&loaded.config.global.external_labels);
+                // A single group may have thousands of rules to read.
+                in_bulk(usize::MAX, || self.want(&loaded, external_labels, &groups));
             }
-            self.settle(&mut running, &mut ending);
+            let groups_count = self.wanted.load().groups.len();
+            in_bulk(groups_count, || self.settle(&mut running, &mut ending));
             while ending.try_join_next().is_some() {}
             let strangers = labels::other_files(&self.context.live(), self.context.node_id());
             if strangers.is_empty() {
@@ -260,15 +300,15 @@ impl Ruler {
         }
         let before = self.wanted.load_full();
         let mut groups = BTreeMap::new();
-        let mut add = |key: GroupKey, language: Language, group: Group| {
+        let mut add = |key: GroupKey, language: Language, group: &Group| {
             // A deleted tenant gets no data, so its alerts would fire falsely.
             if self.context.meta().tenant_deletions.lock(&key.tenant).is_some() {
                 return;
             }
-            let known = before.groups.get(&key).filter(|known| known.group == group);
+            let known = before.groups.get(&key).filter(|known| known.group == *group);
             let plan = || {
                 panics::provoke("plan", group.name.as_bytes());
-                Arc::new(PlannedGroup::new(group, language))
+                Arc::new(PlannedGroup::new(group.clone(), language))
             };
             match panics::contain(|| known.cloned().unwrap_or_else(plan)) {
                 Ok(planned) => drop(groups.insert(key, planned)),
@@ -283,39 +323,48 @@ impl Ruler {
                 let source = Source::File(file.path.display().to_string());
                 let key = GroupKey { tenant: tenant.clone(), source, name: group.name.clone() };
                 let query_offset_ms = group.query_offset_ms.or(offset_ms);
-                add(key, Language::PromQl, Group { query_offset_ms, ..group.clone() });
+                add(key, Language::PromQl, &Group { query_offset_ms, ..group.clone() });
             }
         }
+        let mut texts = BTreeMap::new();
         for stored in stored.iter() {
             if self.config.no_rules {
                 warn!(stored.tenant, stored.namespace, stored.name, "a rule group does not run because of --no-rules");
                 continue;
             }
             let language = if stored.language == LOGQL { Language::LogQl } else { Language::PromQl };
+            let source = Source::Api(language, stored.namespace.clone());
+            let key = GroupKey { tenant: Arc::from(stored.tenant.as_str()), source, name: stored.name.clone() };
+            texts.insert(key.clone(), stored.clone());
+            if before.texts.get(&key) == Some(stored)
+                && let Some(known) = before.groups.get(&key)
+            {
+                add(key, language, &known.group);
+                continue;
+            }
             match panics::contain(|| read_stored_group(&stored.text, language)) {
-                Ok(Ok(group)) => {
-                    let source = Source::Api(language, stored.namespace.clone());
-                    let key = GroupKey { tenant: Arc::from(stored.tenant.as_str()), source, name: stored.name.clone() };
-                    add(key, language, group);
-                }
+                Ok(Ok(group)) => add(key, language, &group),
                 Ok(Err(error)) => warn!(group = stored.name, ?error, "a stored rule group cannot be read"),
                 Err(error) => warn!(group = stored.name, %error, "a stored rule group cannot be read"),
             }
         }
         let interval_ms = global.evaluation_interval.0;
-        let records = |group: &&Group| group.rules.iter().any(|rule| matches!(rule.kind, Kind::Record(_)));
-        let recording = groups.values().map(|planned| &planned.group).filter(records);
-        let recording_ms = recording.map(|group| group.interval_ms.unwrap_or(interval_ms)).max().unwrap_or(0);
         let scrapes_ms: Vec<u64> = loaded.config.scrape_configs.iter().map(|job| job.scrape_interval.0).collect();
         let around = Around {
             interval_ms,
-            cadence: Cadence::new(&scrapes_ms, recording_ms),
+            cadence: Cadence::new(&scrapes_ms, 0),
             external_labels: Arc::new(external_labels),
             external_url: Arc::from(self.external_url()),
         };
-        // The same value lets running groups continue.
-        let around = if *before.around == around { before.around.clone() } else { Arc::new(around) };
-        self.wanted.store(Arc::new(Wanted { groups, around, remote_write: Arc::new(loaded.remote_write.clone()) }));
+        let mut of_tenants = BTreeMap::new();
+        for (tenant, recording_ms) in recording_intervals_ms(&groups, interval_ms) {
+            let own = Around { cadence: Cadence::new(&scrapes_ms, recording_ms), ..around.clone() };
+            let own = own.or_equal(before.around_of(&tenant));
+            of_tenants.insert(tenant, own);
+        }
+        let around = around.or_equal(&before.around);
+        let remote_write = Arc::new(loaded.remote_write.clone());
+        self.wanted.store(Arc::new(Wanted { groups, texts, around, of_tenants, remote_write }));
         if self.is_unheard() && !was_unheard {
             warn!("{}", SilenceError::NotConfigured);
         }
@@ -354,14 +403,15 @@ impl Ruler {
         let mut has_changed = running.len() != before;
         for (key, group) in &wanted.groups {
             let known = running.get(key);
-            let is_same = known
-                .is_some_and(|known| Arc::ptr_eq(&known.group, group) && Arc::ptr_eq(&known.around, &wanted.around));
+            let around = wanted.around_of(&key.tenant);
+            let is_same =
+                known.is_some_and(|known| Arc::ptr_eq(&known.group, group) && Arc::ptr_eq(&known.around, around));
             if is_same || !leads(key) {
                 continue;
             }
             let state = known.and_then(|known| known.shown.carried(group, &known.group));
             running.remove(key);
-            running.insert(key.clone(), self.start(key, group, &wanted.around, state));
+            running.insert(key.clone(), self.start(key, group, around, state));
             has_changed = true;
         }
         if has_changed {
@@ -376,7 +426,8 @@ impl Ruler {
         around: &Arc<Around>,
         state: Option<GroupState>,
     ) -> Running {
-        let shown = Arc::new(Shown::new(group.clone(), state.clone().unwrap_or_default()));
+        let copy = state.as_ref().map(|state| in_bulk(state.items(), || state.clone()));
+        let shown = Arc::new(Shown::new(group.clone(), copy.unwrap_or_default()));
         let drive = Drive::new(self.clone(), key.clone(), group.clone(), around.clone(), shown.clone());
         let task = tokio::spawn(async move {
             // The next look starts the group again if this node still owns it.
@@ -401,7 +452,10 @@ impl Ruler {
         let ended_ms = self.clock().now_ms();
         let _promise = self.unstored.promise(ended_ms);
         let now_ms = ended_ms + 2 * interval_ms as i64;
-        self.clock().reach(now_ms).await;
+        // A smaller tenant must not wait two intervals for the memory. The series then end with the lookback time.
+        if drive::unless_yielding(&state, self.clock().reach(now_ms)).await.is_none() {
+            return;
+        }
         let series = state.rules.iter().flat_map(|rule| &rule.written);
         let markers = match ended::markers(&self, &key.tenant, series, (ended_ms, now_ms)).await {
             Ok(markers) => markers,
@@ -410,7 +464,8 @@ impl Ruler {
                 return;
             }
         };
-        let parts = results::parts(&key.tenant, &markers, |slot| self.context.shard_of(slot));
+        let parts =
+            in_bulk(markers.len(), || results::parts(&key.tenant, &markers, |slot| self.context.shard_of(slot)));
         if !parts.is_empty()
             && let Err(error) = self.write(parts).await
         {
@@ -428,7 +483,7 @@ impl Ruler {
             no_cache: false,
             count_steps: false,
             slots: self.context.slots.clone(),
-            memory: self.context.budget.queries.account(),
+            memory: self.context.budget.rule_queries.account_for(tenant),
         };
         Surroundings {
             ctx,
@@ -436,7 +491,8 @@ impl Ruler {
             overlay: Arc::new(Overlay::before(Arc::new(self.scatter.clone()))),
             external_labels: around.external_labels.clone(),
             external_url: around.external_url.clone(),
-            state_memory: self.context.budget.rules.account(),
+            // The states of live rules bring their own claims.
+            state_memory: Account::unbounded(),
         }
     }
 
@@ -448,16 +504,24 @@ impl Ruler {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Stores results, which count as received by this node.
+    /// Stores results. [`WriteError::Invalid`]: the shards have left some out.
     async fn write(&self, parts: Vec<(u32, bytes::Bytes)>) -> Result<(), WriteError> {
-        let on_their_way = self.ledger.intake.begin(parts.iter().map(|(_, part)| part));
-        let outcomes = self.router.write(parts).await?;
-        on_their_way.acknowledge(&outcomes);
-        if outcomes.iter().any(|outcome| outcome.expired.is_some()) {
-            let reason = "some results are not stored, because the tenant's data of their time has expired already";
-            return Err(WriteError::Invalid { reason: reason.to_owned() });
+        let refusals = self.offer(&parts).await?;
+        refusals.first().map_or(Ok(()), |reason| Err(WriteError::Invalid { reason: reason.to_owned() }))
+    }
+
+    /// Stores results, which count as received by this node. Returns those that the shards have left out.
+    async fn offer(&self, parts: &[(u32, bytes::Bytes)]) -> Result<Refusals, WriteError> {
+        let mut refusals = Refusals::default();
+        let bytes: usize = parts.iter().map(|(_, part)| part.len()).sum();
+        let writes = bytes.div_ceil(WRITE_BYTES).max(1);
+        for parts in parts.chunks(parts.len().div_ceil(writes).max(1)) {
+            let on_their_way = self.ledger.intake.begin(parts.iter().map(|(_, part)| part));
+            let outcomes = self.router.write(parts.to_vec()).await?;
+            on_their_way.acknowledge(&outcomes);
+            parts.iter().zip(&outcomes).for_each(|((_, part), outcome)| refusals.note(part, outcome));
         }
-        Ok(())
+        Ok(refusals)
     }
 }
 

@@ -3,12 +3,14 @@
 //! Nothing here has a clock, a schedule or a socket: the ruler in `actors` decides when a group is evaluated, and stores and
 //! sends the results. `trine rules` uses the same code on a file.
 pub mod alerts;
+pub mod bulk;
 pub mod charge;
 pub mod evaluate;
 mod expression;
 pub mod group;
 mod hold;
 pub mod overlay;
+pub mod packed;
 pub mod past;
 pub mod status;
 pub mod unit_test;

@@ -19,6 +19,7 @@ pub use block::{
     Block, BlockCache, BlockSizes, BlockSummary, compact, compact_with_rollups, contents, recount, retain_tenants,
     seal, seal_counted, seal_view, verify, without_waiting,
 };
+pub use chunk::blobs::{pack, unpack};
 pub(crate) use chunk::decode_columns;
 pub use error::{Error, Result};
 pub use estimate::{Estimate, Probe, SelectorKey};

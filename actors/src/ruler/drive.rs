@@ -2,21 +2,26 @@
 mod hole;
 mod sending;
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use sending::{Accepted, RESEND_MS};
+use sending::{Accepted, Due};
 use tokio::time::Instant;
 use tracing::{debug, warn};
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{Evaluation, GroupState, PlannedGroup, Surroundings, Which};
-use trine_query::rules::group::Language;
+use trine_query::rules::group::{Kind, Language};
 
 use super::changes::Changes;
 use super::key::GroupKey;
 use super::outage::Cadence;
+use super::refusals::{Refusals, show_failure};
 use super::saved::Saved;
 use super::states::Last;
 use super::times::{Pace, Times};
@@ -64,6 +69,9 @@ pub(super) struct Drive<G> {
     lag_ms_max: i64,
 }
 
+/// The final answer to the results of an evaluation.
+type Stored = Result<Refusals, WriteError>;
+
 /// An evaluation whose outcome holds.
 struct Round {
     evaluation: Evaluation,
@@ -82,6 +90,30 @@ fn rewind(state: &mut GroupState, newest_ms: i64) {
         alert.active_ms -= (alert.fired_ms.unwrap_or(alert.active_ms) - newest_ms).max(0);
         for time_ms in [&mut alert.fired_ms, &mut alert.kept_since_ms, &mut alert.resolved_ms].into_iter().flatten() {
             *time_ms = newest_ms.min(*time_ms);
+        }
+    }
+}
+
+/// Drops the work and returns `None` once a smaller tenant needs the memory of the state.
+pub(super) async fn unless_yielding<T>(state: &GroupState, work: impl Future<Output = T>) -> Option<T> {
+    let mut work = pin!(work);
+    poll_fn(|context| match state.must_yield(context.waker()) {
+        true => Poll::Ready(None),
+        false => work.as_mut().poll(context).map(Some),
+    })
+    .await
+}
+
+/// Adds all that the registers lack from the repeat of the last evaluation.
+fn complete(state: &mut GroupState, last: GroupState) {
+    for (state, last) in state.rules.iter_mut().zip(last.rules) {
+        state.written = last.written;
+        state.charge = last.charge;
+        (state.health, state.error, state.elapsed_s) = (last.health, last.error, last.elapsed_s);
+        for (labels, alert) in &mut state.alerts {
+            if let Some(found) = last.alerts.get(labels).filter(|_| alert.resolved_ms.is_none()) {
+                (alert.annotations, alert.value) = (found.annotations.clone(), found.value);
+            }
         }
     }
 }
@@ -139,11 +171,13 @@ impl<G: RuleEnv> Drive<G> {
     }
 
     /// Evaluates the group at its next time, unless the data turn out to have a hole.
-    async fn step(&mut self, saved: &mut Saved<G::Registers>, state: &mut GroupState) -> Result<(), Lost> {
+    async fn step(&mut self, saved: &mut Saved<G::Registers>, state: &mut Arc<GroupState>) -> Result<(), Lost> {
         let at_ms = self.next(state);
         let is_far_ahead = |time_ms: i64| time_ms - self.env.now_ms() > LAG_MS_MAX;
         if !is_far_ahead(state.evaluated_ms) {
-            self.env.reach(at_ms).await;
+            while unless_yielding(state, self.env.reach(at_ms)).await.is_none() {
+                self.change(state, GroupState::make_room);
+            }
         }
         if is_far_ahead(at_ms) {
             // The clock was set back. The group starts again, and its takeover goes back to the present.
@@ -153,7 +187,7 @@ impl<G: RuleEnv> Drive<G> {
         let started = Instant::now();
         let which = if at_ms < state.alerts_from_ms { Which::Recording } else { self.all_rules() };
         let waits_since_ms = self.due_ms(state).max(self.answered_ms);
-        let Round { evaluation, took, began_ms } = self.evaluate(state, at_ms, which).await?;
+        let Round { mut evaluation, took, began_ms } = self.evaluate(state, at_ms, which).await?;
         // A group on an overloaded node is late each time, and must still come to change its alerts.
         let has_settled = state.evaluated_ms >= state.alerts_from_ms + self.cadence.settle_ms;
         if let Some(end_ms) = self.new_hole(state, if has_settled { began_ms - waits_since_ms } else { 0 }) {
@@ -161,18 +195,56 @@ impl<G: RuleEnv> Drive<G> {
         }
         // This node may have been paused, and another one may own the group since.
         self.confirm().await?;
-        self.store(state, &evaluation).await?;
+        let stored = self.store(state, &evaluation).await?;
         self.save(saved, &evaluation.state).await?;
+        // This follows the save, because the registers would take a rule with an error for one without results.
+        self.show_refusals(stored, &mut evaluation.state);
 
         let is_newest = self.times.after(at_ms) > began_ms;
-        self.pace.note(started.elapsed(), is_newest, &self.times);
         // An alert that is sent as of an old time could have expired on arrival.
         let sent_ms = if is_newest { at_ms } else { self.env.now_ms() };
-        self.send(&evaluation.state, sent_ms, |alert| alert.is_due(at_ms, state.evaluated_ms, RESEND_MS));
-        *state = evaluation.state;
+        let due = Due::Since { previous_ms: state.evaluated_ms, retries: self.may_retry(state) };
+        let last = Last { seconds: took.as_secs_f64(), samples: evaluation.samples.len() };
+        drop(evaluation.samples);
+        *state = Arc::new(evaluation.state);
         self.shown.set(state.clone());
-        self.shown.count(state, Last { seconds: took.as_secs_f64(), samples: evaluation.samples.len() });
+        while unless_yielding(state, self.send(state, sent_ms, due)).await.is_none() {
+            self.change(state, GroupState::make_room);
+        }
+        self.pace.note(started.elapsed(), is_newest, &self.times);
+        self.shown.count(state, last);
         Ok(())
+    }
+
+    /// Changes the state between two evaluations. Clients share it, so it is copied first.
+    fn change(&self, state: &mut Arc<GroupState>, change: impl FnOnce(&mut GroupState)) {
+        in_bulk(state.items(), || {
+            change(Arc::make_mut(state));
+            self.shown.set(state.clone());
+        });
+    }
+
+    /// Charges the state to the tenant from now on.
+    fn claimed(&self, mut state: GroupState) -> Arc<GroupState> {
+        if let Some(pool) = self.env.state_pool() {
+            state.join(self.group.group.rules.len(), pool, &self.key.tenant);
+        }
+        Arc::new(state)
+    }
+
+    fn show_refusals(&self, stored: Stored, state: &mut GroupState) {
+        match stored {
+            Ok(mut refusals) => {
+                // An earlier owner or version of the group may have stored the results of the first time.
+                if self.shown.counts().iterations > 0 {
+                    refusals.blame_conflicts();
+                }
+                if refusals.first().is_some() {
+                    in_bulk(state.items(), || refusals.show(&self.key.tenant, state));
+                }
+            }
+            Err(error) => show_failure(&error, state),
+        }
     }
 
     fn all_rules(&self) -> Which {
@@ -199,7 +271,7 @@ impl<G: RuleEnv> Drive<G> {
         &mut self,
         saved: &mut Saved<G::Registers>,
         before: Option<GroupState>,
-    ) -> Result<GroupState, Lost> {
+    ) -> Result<Arc<GroupState>, Lost> {
         let kept = loop {
             match saved.read(&self.group).await {
                 Ok(kept) => break kept,
@@ -220,7 +292,7 @@ impl<G: RuleEnv> Drive<G> {
         if let Some(before) = before
             && kept.as_ref().is_none_or(|kept| kept.evaluated_ms <= before.evaluated_ms)
         {
-            return Ok(before);
+            return Ok(self.claimed(before));
         }
         let newest_ms = self.times.last(self.env.now_ms());
         let Some(mut state) = kept else {
@@ -229,29 +301,25 @@ impl<G: RuleEnv> Drive<G> {
             self.outages_from_ms = self.env.now_ms();
             // If this node dies within the first evaluation, the next owner begins with the same one, and not with a later one.
             self.save(saved, &state).await?;
-            return Ok(state);
+            return Ok(self.claimed(state));
         };
         // The clock of this node may lag. A time that has been evaluated must not be evaluated again, because alerts may have
         // changed since. So the group waits, unless the last owner's clock was far ahead.
         if state.evaluated_ms - newest_ms > self.lag_ms_max {
             rewind(&mut state, newest_ms);
         }
+        let evaluated_ms = state.evaluated_ms;
+        let mut state = self.claimed(state);
         // Clients see the alerts from now on.
         self.shown.set(state.clone());
         // The last evaluation again, for what the registers do not have: annotations, and the series that may end now.
         let Round { evaluation: last, began_ms, .. } =
-            self.evaluate(&state, state.evaluated_ms, self.all_rules()).await?;
-        for (state, last) in state.rules.iter_mut().zip(last.state.rules) {
-            state.written = last.written;
-            state.charge = last.charge;
-            (state.health, state.error, state.elapsed_s) = (last.health, last.error, last.elapsed_s);
-            for (labels, alert) in &mut state.alerts {
-                if let Some(found) = last.alerts.get(labels).filter(|_| alert.resolved_ms.is_none()) {
-                    (alert.annotations, alert.value) = (found.annotations.clone(), found.value);
-                }
-            }
-        }
-        self.shown.set(state.clone());
+            self.evaluate(&mut state, evaluated_ms, self.all_rules()).await?;
+        self.change(&mut state, |state| {
+            complete(state, last.state);
+            // The last owner may have had more room.
+            state.make_room();
+        });
         // A slow group is behind by up to two of its evaluations without any outage.
         let late_ms = began_ms - self.due_ms(&state) - 2 * self.ran.as_millis() as i64;
         if let Some(end_ms) = self.new_hole(&state, late_ms) {
@@ -284,12 +352,17 @@ impl<G: RuleEnv> Drive<G> {
     }
 
     /// Evaluates the group at a time. Repeats that while a shard is missing, because its absence would end alerts.
-    async fn evaluate(&mut self, state: &GroupState, at_ms: i64, which: Which) -> Result<Round, Lost> {
+    async fn evaluate(&mut self, state: &mut Arc<GroupState>, at_ms: i64, which: Which) -> Result<Round, Lost> {
         self.env.note(&self.key.tenant, &self.group);
         let mut reminded_ms = self.env.now_ms();
         loop {
             let (started, began_ms) = (Instant::now(), self.env.now_ms());
-            let (evaluation, ran) = self.try_once(state, at_ms, which).await;
+            // The wait for a place may be long, and a smaller tenant must not wait with it.
+            let tried = unless_yielding(state, self.try_once(state, at_ms, which)).await;
+            let Some((evaluation, ran)) = tried else {
+                self.change(state, GroupState::make_room);
+                continue;
+            };
             if !evaluation.is_passing_failure || self.env.now_ms() - at_ms > CATCH_UP_MS {
                 (self.answered_ms, self.ran) = (self.env.now_ms(), ran);
                 return Ok(Round { evaluation, took: started.elapsed(), began_ms });
@@ -304,8 +377,12 @@ impl<G: RuleEnv> Drive<G> {
 
     /// Writes the state for the next owner.
     async fn save(&self, saved: &mut Saved<G::Registers>, state: &GroupState) -> Result<(), Lost> {
+        let mut reminded_ms = self.env.now_ms();
         loop {
-            match saved.write(&self.group, state).await {
+            let turn = self.env.turn_to_write(&self.key.tenant).await;
+            let written = saved.write(&self.group, state).await;
+            drop(turn);
+            match written {
                 Ok(()) | Err(RegisterError::Level) => return Ok(()),
                 Err(RegisterError::NotLeader | RegisterError::Changed { .. }) => return Err(Lost),
                 Err(error @ RegisterError::Full) => {
@@ -322,6 +399,7 @@ impl<G: RuleEnv> Drive<G> {
                         Ok(Some(kept)) if kept.evaluated_ms > state.evaluated_ms => return Err(Lost),
                         _ => self.confirm().await?,
                     }
+                    self.remind(state, &mut reminded_ms).await?;
                 }
             }
         }
@@ -333,18 +411,36 @@ impl<G: RuleEnv> Drive<G> {
     }
 
     /// Stores the samples, and log lines about alerts. A sample that an earlier owner has stored at the same time stays.
-    async fn store(&self, before: &GroupState, evaluation: &Evaluation) -> Result<(), Lost> {
+    async fn store(&self, before: &GroupState, evaluation: &Evaluation) -> Result<Stored, Lost> {
         let (rules, after) = (&self.group.group.rules, &evaluation.state);
         let changes = Changes { key: &self.key, rules, before, after };
         let mut reminded_ms = self.env.now_ms();
+        // Recorded results are worth waiting for. The series of alerts are not worth the next alert.
+        let only_alerts = rules.iter().all(|rule| matches!(rule.kind, Kind::Alert(_)));
+        let mut is_shown = false;
         loop {
-            match self.env.store(evaluation, &changes).await {
-                Ok(()) => return Ok(()),
-                Err(error @ WriteError::Invalid { .. }) => {
+            let turn = self.env.turn_to_write(&self.key.tenant).await;
+            let stored = self.env.store(evaluation, &changes).await;
+            drop(turn);
+            let error = match stored {
+                Ok(refusals) => return Ok(Ok(refusals)),
+                Err(error) => error,
+            };
+            let is_next_due = self.env.now_ms() >= self.times.after(after.evaluated_ms);
+            match &error {
+                WriteError::Invalid { .. } => {
                     warn!(group = self.key.name, %error, "the results of a group are refused");
-                    return Ok(());
+                    return Ok(Err(error));
                 }
-                Err(error) => debug!(group = self.key.name, %error, "the results of a group are written again"),
+                WriteError::Busy { .. } if only_alerts && is_next_due => return Ok(Err(error)),
+                WriteError::Busy { .. } | WriteError::DiskFull { .. } if !is_shown => self.send_firing(after).await?,
+                _ => {}
+            }
+            debug!(group = self.key.name, %error, "the results of a group are written again");
+            if !std::mem::replace(&mut is_shown, true) {
+                let mut tried = in_bulk(after.items(), || after.clone());
+                show_failure(&error, &mut tried);
+                self.shown.set_tried(GroupState { evaluated_ms: before.evaluated_ms, ..tried });
             }
             // A full disk must not silence the alert about it.
             self.remind(&evaluation.state, &mut reminded_ms).await?;

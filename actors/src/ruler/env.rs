@@ -3,13 +3,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tokio::time::Instant;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{Evaluation, PlannedGroup, Surroundings};
 use trine_query::rules::overlay::Overlay;
+use trine_store::fair::Pool;
 use trine_store::model::Slot;
 
 use super::changes::Changes;
 use super::notifier::Notification;
 use super::outage::Outage;
+use super::places::Place;
+use super::refusals::Refusals;
 use super::{Around, Ruler, results};
 use crate::context::registers::{ClusterRegisters, Register, RegisterChange, RegisterError};
 use crate::error::WriteError;
@@ -59,6 +64,15 @@ pub(super) trait RuleEnv: Send + Sync + 'static {
         work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
     ) -> BoxFuture<'a, T>;
 
+    /// Waits for the tenant's turn to write results or a state.
+    fn turn_to_write(&self, tenant: &Arc<str>) -> impl Future<Output = Option<Place<'_>>> + Send;
+
+    /// The memory for the states of all rules.
+    fn state_pool(&self) -> Option<&Pool>;
+
+    /// Waits, at most until the deadline, while the tenant has many alerts in the queues.
+    fn room_to_send(&self, tenant: &str, deadline: Instant) -> impl Future<Output = ()> + Send;
+
     /// Unix ms at which the node started.
     fn started_ms(&self) -> i64;
 
@@ -83,7 +97,7 @@ pub(super) trait RuleEnv: Send + Sync + 'static {
         &self,
         evaluation: &Evaluation,
         changes: &Changes<'_>,
-    ) -> impl Future<Output = Result<(), WriteError>> + Send;
+    ) -> impl Future<Output = Result<Refusals, WriteError>> + Send;
 
     /// Sends alerts, and says later which ones every Alertmanager has accepted.
     fn send(&self, alerts: Vec<Notification>, accepted: impl FnOnce(Vec<bool>) + Send + 'static);
@@ -114,6 +128,18 @@ impl RuleEnv for Ruler {
         work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
     ) -> BoxFuture<'a, T> {
         Box::pin(self.lanes.run(tenant, usual, work))
+    }
+
+    async fn turn_to_write(&self, tenant: &Arc<str>) -> Option<Place<'_>> {
+        Some(self.writing.take(tenant).await)
+    }
+
+    fn state_pool(&self) -> Option<&Pool> {
+        Some(&self.context.budget.rules)
+    }
+
+    async fn room_to_send(&self, tenant: &str, deadline: Instant) {
+        self.notifier.room(tenant, deadline).await;
     }
 
     fn started_ms(&self) -> i64 {
@@ -149,11 +175,14 @@ impl RuleEnv for Ruler {
         !views.is_empty()
     }
 
-    async fn store(&self, evaluation: &Evaluation, changes: &Changes<'_>) -> Result<(), WriteError> {
+    async fn store(&self, evaluation: &Evaluation, changes: &Changes<'_>) -> Result<Refusals, WriteError> {
         let shard_of = |slot| self.context.shard_of(slot);
-        let mut parts = results::parts(&changes.key.tenant, &evaluation.samples, shard_of);
-        parts.extend(changes.parts(&self.spreader.spreads(), shard_of));
-        if parts.is_empty() { Ok(()) } else { self.write(parts).await }
+        let parts = in_bulk(evaluation.samples.len().max(changes.before.items()), || {
+            let mut parts = results::parts(&changes.key.tenant, &evaluation.samples, shard_of);
+            parts.extend(changes.parts(&self.spreader.spreads(), shard_of));
+            parts
+        });
+        self.offer(&parts).await
     }
 
     fn send(&self, alerts: Vec<Notification>, accepted: impl FnOnce(Vec<bool>) + Send + 'static) {

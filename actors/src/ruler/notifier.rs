@@ -6,26 +6,32 @@ pub(super) mod client;
 mod delivery;
 mod group;
 mod message;
+mod origin;
 mod queue;
 mod sender;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use group::{Group, relabelled};
+use group::Group;
+use tokio::time::Instant;
 use trine_collect::config::{AlertingConfig, AlertmanagerConfig};
 use trine_collect::discovery::Labels;
 use trine_collect::http::HttpError;
 use trine_collect::relabel::Rule;
 use trine_query::rules::status::Alertmanagers;
+use trine_store::fair::Report;
 
 pub(crate) use delivery::Delivery;
 pub(crate) use message::Notification;
+pub(crate) use origin::{EXPORTED_TENANT, Origin, TENANT};
 pub(crate) use queue::QueueLimits;
+pub(crate) use sender::BATCH_ALERTS_MAX;
 
-/// Label of alerts of tenants other than the one of Prometheus' configuration, because all share the Alertmanagers.
-pub(super) const TENANT: &str = "tenant";
+/// Pause between two looks at a crowded queue. An Alertmanager needs longer for half a queue.
+const ROOM_PAUSE: Duration = Duration::from_millis(50);
 
 /// Configuration in force.
 #[derive(Default)]
@@ -39,10 +45,11 @@ struct Current {
 impl Current {
     /// The alert as all groups get it. `None` if relabelling drops it.
     fn relabelled(&self, mut alert: Notification) -> Option<Notification> {
+        alert.origin.name(&mut alert.labels);
         for (name, value) in &self.external_labels {
             alert.labels.entry(name.clone()).or_insert_with(|| value.clone());
         }
-        alert.labels = relabelled(&alert.labels, &self.alert_relabel_configs)?;
+        alert.labels = alert.origin.relabelled(&alert.labels, &self.alert_relabel_configs)?;
         Some(alert)
     }
 }
@@ -81,30 +88,51 @@ impl Notifier {
         error.map_or(Ok(()), Err)
     }
 
-    /// Adds alerts to the queue of every Alertmanager and returns at once. The delivery tells which ones were accepted.
+    /// Adds alerts to the queue of every Alertmanager, on this thread. The delivery tells which ones were accepted.
     ///
     /// A group has accepted an alert as soon as one of its Alertmanagers has, because they form a cluster. A group
     /// without any Alertmanager accepts nothing.
     pub(crate) fn send(&self, alerts: Vec<Notification>) -> Delivery {
         let current = self.current.load_full();
         let (delivery, tickets) = Delivery::new(alerts.len(), current.groups.len());
-        // Thousands of alerts take longer than a thread of the runtime may be busy.
-        tokio::task::spawn_blocking(move || {
-            let mut alerts = alerts.into_iter().enumerate().peekable();
-            while alerts.peek().is_some() {
-                let mut batch = Vec::with_capacity(sender::BATCH_ALERTS_MAX);
-                for (i, alert) in alerts.by_ref().take(sender::BATCH_ALERTS_MAX) {
-                    match current.relabelled(alert) {
-                        Some(alert) => batch.push((i, alert)),
-                        None => (0..current.groups.len()).for_each(|group| tickets.ticket(i, group).accept()),
-                    }
-                }
-                for (group_number, group) in current.groups.iter().enumerate() {
-                    group.push(batch.iter().map(|(i, alert)| (alert, tickets.ticket(*i, group_number))));
-                }
+        let mut batch = Vec::with_capacity(alerts.len());
+        for (i, alert) in alerts.into_iter().enumerate() {
+            match current.relabelled(alert) {
+                Some(alert) => batch.push((i, alert)),
+                None => (0..current.groups.len()).for_each(|group| tickets.ticket(i, group).accept()),
             }
-        });
+        }
+        for (group_number, group) in current.groups.iter().enumerate() {
+            group.push(batch.iter().map(|(i, alert)| (alert, tickets.ticket(*i, group_number))));
+        }
         delivery
+    }
+
+    /// Waits, at most until the deadline, while the tenant crowds the queues of a group.
+    pub(crate) async fn room(&self, tenant: &str, deadline: Instant) {
+        // A long row of batches must not keep the thread.
+        tokio::task::yield_now().await;
+        while Instant::now() < deadline && self.is_crowded_by(tenant) {
+            tokio::time::sleep(ROOM_PAUSE).await;
+        }
+    }
+
+    fn is_crowded_by(&self, tenant: &str) -> bool {
+        self.current.load().groups.iter().any(|group| group.is_crowded_by(tenant))
+    }
+
+    /// The waiting and dropped alerts of each tenant, at the Alertmanager that has the most.
+    pub(crate) fn report(&self) -> Report {
+        let mut all = Report { capacity: self.limits.alerts as u64, ..Report::default() };
+        for members in self.current.load().groups.iter().map(|group| group.members()) {
+            for (tenant, of_queue) in members.active.values().flat_map(|sender| sender.mailbox.queue().report().tenants)
+            {
+                let most = all.tenants.entry(tenant).or_default();
+                most.used = most.used.max(of_queue.used);
+                most.refusals = most.refusals.max(of_queue.refusals);
+            }
+        }
+        all
     }
 
     /// Returns a client for each group of Alertmanagers.

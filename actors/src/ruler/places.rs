@@ -1,17 +1,22 @@
-//! Places for evaluations: a bound on the groups that a node evaluates at a time. Half of the places are the most that one tenant
-//! gets, so that slow groups of a tenant do not delay those of others. Slow groups have lanes of their own, so that they do not
-//! delay the quick groups of their tenant either.
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+//! Places for evaluations: a bound on the groups that a node evaluates at a time, which tenants share (ADR 0067). Slow groups
+//! have lanes of their own, so that they do not delay the quick groups of their tenant either.
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
+use trine_store::fair::{Claim, Limit, Pool, Report};
 
 /// Longest evaluation in each lane but the last.
 const LANE_LIMITS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
+
+/// Tenants that can use all their places at once. The reserve has as many places again.
+const FULL_TENANTS: usize = 4;
+/// A shorter time until a place counts as no wait.
+const WAIT_MIN: Duration = Duration::from_millis(1);
 
 /// Places for quick, slow and very slow evaluations.
 pub(super) struct Lanes([Places; LANE_LIMITS.len() + 1]);
@@ -20,6 +25,21 @@ impl Lanes {
     /// `of_tenant` groups of each tenant are evaluated at a time in each lane.
     pub(super) fn new(of_tenant: usize) -> Self {
         Self(std::array::from_fn(|_| Places::new(of_tenant)))
+    }
+
+    /// The sum of all lanes.
+    pub(super) fn report(&self) -> Report {
+        let mut all = Report::default();
+        for lane in self.0.iter().map(|places| places.pool.report()) {
+            all.capacity += lane.capacity;
+            for (tenant, of_lane) in lane.tenants {
+                let sum = all.tenants.entry(tenant).or_default();
+                sum.used += of_lane.used;
+                sum.waits += of_lane.waits;
+                sum.waited += of_lane.waited;
+            }
+        }
+        all
     }
 
     /// Does work in the lane for its usual time. Work that takes longer moves to the next lane. If that one is full, the work is
@@ -48,29 +68,78 @@ impl Lanes {
     }
 }
 
-/// The places of one lane.
-struct Places {
-    all: Arc<Semaphore>,
+/// The places of one lane. A large tenant yields by not getting its place again.
+pub(super) struct Places {
+    pool: Pool,
     of_tenant: usize,
     /// Places of each tenant that has one or waits for one.
     tenants: Mutex<HashMap<Arc<str>, Weak<Semaphore>>>,
+    /// Groups that the pool has refused, oldest first. Each tenant has at most `of_tenant` here, so tenants take turns.
+    waiting: Mutex<VecDeque<Waiter>>,
 }
 
-/// A place, which is free again once it is dropped.
-struct Place {
-    _all: Option<OwnedSemaphorePermit>,
+struct Waiter {
+    claim: Arc<Claim>,
+    admitted: oneshot::Sender<()>,
+}
+
+/// A place or the wait for one, until it is dropped.
+pub(super) struct Place<'a> {
+    places: &'a Places,
+    claim: Arc<Claim>,
     _of_tenant: Option<OwnedSemaphorePermit>,
 }
 
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut waiting = self.places.waiting();
+        waiting.retain(|waiter| !Arc::ptr_eq(&waiter.claim, &self.claim));
+        self.claim.give(1);
+        let pool = &self.places.pool;
+        while pool.total() < pool.limit().capacity + pool.limit().reserve {
+            let next = waiting.iter().position(|waiter| waiter.claim.take(1).is_ok());
+            let Some(waiter) = next.and_then(|position| waiting.remove(position)) else { break };
+            // A group that has just stopped waiting gives the place back itself.
+            waiter.admitted.send(()).unwrap_or_default();
+        }
+    }
+}
+
 impl Places {
-    fn new(of_tenant: usize) -> Self {
-        Self { all: Arc::new(Semaphore::new(of_tenant * 2)), of_tenant, tenants: Mutex::default() }
+    pub(super) fn new(of_tenant: usize) -> Self {
+        let capacity = (of_tenant * FULL_TENANTS) as u64;
+        let pool = Pool::new(Limit { capacity, reserve: capacity });
+        Self { pool, of_tenant, tenants: Mutex::default(), waiting: Mutex::default() }
     }
 
-    async fn take(&self, tenant: &Arc<str>) -> Place {
-        // The tenant's own place comes first, so that nobody waits with a place of all. No semaphore is ever closed.
+    /// Waits for a place. Safe to cancel.
+    pub(super) async fn take(&self, tenant: &Arc<str>) -> Place<'_> {
+        let began = Instant::now();
+        // The tenant's own place comes first, so that no group waits with a shared one. No semaphore is ever closed.
         let of_tenant = self.tenant(tenant).acquire_owned().await.ok();
-        Place { _all: self.all.clone().acquire_owned().await.ok(), _of_tenant: of_tenant }
+        let place = Place { places: self, claim: Arc::new(self.pool.claim(tenant)), _of_tenant: of_tenant };
+        if let Some(admission) = self.enter(&place.claim) {
+            admission.await.unwrap_or_default();
+        }
+        let waited = began.elapsed();
+        if waited >= WAIT_MIN {
+            self.pool.count_wait(tenant, waited);
+        }
+        place
+    }
+
+    /// Takes a place, or joins the queue. One lock covers both, so that no place comes free in between.
+    fn enter(&self, claim: &Arc<Claim>) -> Option<oneshot::Receiver<()>> {
+        let mut waiting = self.waiting();
+        claim.take(1).is_err().then(|| {
+            let (admitted, admission) = oneshot::channel();
+            waiting.push_back(Waiter { claim: claim.clone(), admitted });
+            admission
+        })
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, VecDeque<Waiter>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn tenant(&self, tenant: &Arc<str>) -> Arc<Semaphore> {
@@ -108,6 +177,24 @@ mod tests {
         // Groups that have become slow give way after a second, and only those without a place begin again.
         assert_eq!(ends_s(&[(0, 16), (0, 16), (0, 0)]).await, [16, 16, 1]);
         assert_eq!(ends_s(&[(0, 5), (0, 5), (0, 5), (0, 5), (0, 0)]).await, [5, 5, 10, 10, 2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_small_tenant_waits_for_no_backlog_of_others() {
+        // Six tenants leave it a place. Forty take all places, and it waits for two groups of each at most.
+        for (tenants, ahead_max) in [(6, 12), (40, 80 + 16)] {
+            let (places, order) = (&Places::new(2), &Mutex::new(Vec::new()));
+            let run = |tenant: usize| async move {
+                let name: Arc<str> = tenant.to_string().into();
+                let _place = places.take(&name).await;
+                order.lock().unwrap().push(tenant);
+                tokio::time::sleep(Duration::from_secs(100)).await;
+            };
+            join_all((0..tenants * 20).map(|group| group / 20).chain([tenants]).map(run)).await;
+            let order = order.lock().unwrap();
+            assert!(order[..=ahead_max].contains(&tenants), "{order:?}");
+            assert_eq!((places.pool.total(), places.waiting().len()), (0, 0));
+        }
     }
 
     #[tokio::test]

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tracing::warn;
-use trine_query::rules::alerts::ActiveAlert;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, RuleState};
+use trine_query::rules::packed::{put_alert, read_alert};
 use trine_query::rules::status::Health;
 use trine_store::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
-use trine_store::model::Labels;
 use trine_store::model::signal::key_hash;
 
 use super::key::GroupKey;
@@ -25,6 +25,8 @@ const KEY_TAG: u8 = 1;
 const HEAD: u32 = 0;
 /// Usual length of a register with alerts. An alert moves to another register only when their number doubles.
 const VALUE_BYTES_TARGET: usize = 16 << 10;
+/// Usual number of alerts in such a register.
+const ALERTS_PER_VALUE: usize = 128;
 
 /// The registers of one group.
 pub(super) struct Saved<R> {
@@ -51,7 +53,8 @@ impl<R: Registers> Saved<R> {
         self.load().await?;
         // Without it, the first evaluation has not come to its end.
         let Some((_, head)) = self.known.get(&HEAD) else { return Ok(None) };
-        let state = decode(head, |number| self.known.get(&number).map(|(_, value)| &value[..]), group);
+        let value_of = |number: u32| self.known.get(&number).map(|(_, value)| &value[..]);
+        let state = in_bulk(self.known.len() * ALERTS_PER_VALUE, || decode(head, value_of, group));
         Ok(state
             .map_err(|error| warn!(%error, "the state of a rule group cannot be read, so the group begins anew"))
             .ok())
@@ -73,7 +76,7 @@ impl<R: Registers> Saved<R> {
     pub(super) async fn write(&mut self, group: &PlannedGroup, state: &GroupState) -> Result<(), RegisterError> {
         let mut in_force = Vec::new();
         let mut is_full = false;
-        for value in encode_alerts(group, state) {
+        for value in in_bulk(state.items(), || encode_alerts(group, state)) {
             let same = self.known.iter().find(|(number, (_, known))| **number != HEAD && *known == value);
             let number = match same {
                 Some((number, _)) => *number,
@@ -140,11 +143,13 @@ fn encode_alerts(group: &PlannedGroup, state: &GroupState) -> Vec<Bytes> {
     let mut alerts = Vec::new();
     for ((identity, number), rule) in names(group).into_iter().zip(&state.rules) {
         let fails = rule.health == Health::Err;
-        for (labels, alert) in &rule.alerts {
-            let mut one = identity.to_le_bytes().to_vec();
-            put_uvarint(&mut one, number);
-            put_alert(&mut one, labels, alert, fails || alert.is_held);
-            alerts.push((key_hash("", labels.as_bytes()), one));
+        for piece in 0..rule.pieces() {
+            for (labels, alert) in rule.piece(piece).iter() {
+                let mut one = identity.to_le_bytes().to_vec();
+                put_uvarint(&mut one, number);
+                put_alert(&mut one, labels, alert, fails || alert.is_held);
+                alerts.push((key_hash("", labels.as_bytes()), one));
+            }
         }
     }
     let bytes: usize = alerts.iter().map(|(_, one)| one.len()).sum();
@@ -179,7 +184,7 @@ fn decode<'v>(
         let mut r = reader(value)?;
         while !r.is_empty() {
             let name = (r.u64("rule of an alert")?, r.uvarint("number of a rule")?);
-            let (labels, alert) = alert(&mut r)?;
+            let (labels, alert) = read_alert(&mut r)?;
             if let Some(rule) = names.iter().position(|known| *known == name) {
                 rules[rule].alerts.insert(labels, alert);
             }
@@ -196,55 +201,11 @@ fn reader(value: &[u8]) -> Result<Reader<'_>, Error> {
     }
 }
 
-/// Bit of the flags of an alert that goes on without a result. Its value and annotations follow.
-const NO_RESULT: u8 = 1 << 4;
-
-fn put_alert(out: &mut Vec<u8>, labels: &Labels, alert: &ActiveAlert, lacks_result: bool) {
-    put_bytes(out, labels.as_bytes());
-    put_ivarint(out, alert.active_ms);
-    let times = [alert.fired_ms, alert.kept_since_ms, alert.resolved_ms];
-    let flags = times.iter().enumerate().map(|(bit, time)| u8::from(time.is_some()) << bit).sum::<u8>();
-    out.push(flags | u8::from(alert.is_sent) << 3 | if lacks_result { NO_RESULT } else { 0 });
-    times.into_iter().flatten().for_each(|time| put_ivarint(out, time));
-    // The next evaluation finds the annotations and value of the others.
-    if lacks_result || alert.kept_since_ms.is_some() || alert.resolved_ms.is_some() {
-        out.extend_from_slice(&alert.value.to_bits().to_le_bytes());
-        put_uvarint(out, alert.annotations.len() as u64);
-        for text in alert.annotations.iter().flat_map(|(name, value)| [name, value]) {
-            put_bytes(out, text.as_bytes());
-        }
-    }
-}
-
-fn alert(r: &mut Reader<'_>) -> Result<(Labels, ActiveAlert), Error> {
-    let labels = Labels::decode(r.bytes("labels of an alert")?)?;
-    let active_ms = r.ivarint("begin of an alert")?;
-    let flags = r.u8("flags of an alert")?;
-    let mut time = |bit: u8| (flags >> bit & 1 == 1).then(|| r.ivarint("time of an alert")).transpose();
-    let (fired_ms, kept_since_ms, resolved_ms) = (time(0)?, time(1)?, time(2)?);
-    let mut alert = ActiveAlert {
-        annotations: BTreeMap::new(),
-        value: 0.0,
-        active_ms,
-        fired_ms,
-        kept_since_ms,
-        resolved_ms,
-        is_sent: flags >> 3 & 1 == 1,
-        is_held: flags & NO_RESULT != 0 && resolved_ms.is_none(),
-    };
-    if flags & NO_RESULT != 0 || kept_since_ms.is_some() || resolved_ms.is_some() {
-        alert.value = f64::from_bits(r.u64("value of an alert")?);
-        for _ in 0..r.count(2, "annotations")? {
-            let (name, value) = (r.str("name of an annotation")?, r.str("text of an annotation")?);
-            alert.annotations.insert(name.to_owned(), value.to_owned());
-        }
-    }
-    Ok((labels, alert))
-}
-
 #[cfg(test)]
 mod tests {
+    use trine_query::rules::alerts::ActiveAlert;
     use trine_query::rules::group::{Language, ReadOptions, read_file};
+    use trine_store::model::Labels;
 
     use super::*;
 

@@ -9,11 +9,12 @@ use trine_collect::discovery::Labels;
 use trine_collect::http::root_cause;
 use trine_protocol::alerting::{Alerting, Matcher, NewSilence, SentAlert, Silence};
 use trine_query::go::template::url_encode;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::status::AlertState;
 
 use super::Ruler;
-use super::notifier::TENANT;
 use super::notifier::client::{AskError, Client, HeldAlert, HeldSilence};
+use super::notifier::{EXPORTED_TENANT, Origin, TENANT};
 
 /// Stands between the author of a silence and its tenant. The name of a tenant has no space.
 const OWNER_MARK: &str = ", tenant ";
@@ -41,7 +42,7 @@ pub enum SilenceError {
     #[error("The Alertmanager refuses the request: {reason}")]
     Invalid { reason: String },
     #[error(
-        "This silence could cover alerts of another tenant. Name all labels of one of your alerts. If it has a label `tenant` of its own, you also need a token for all tenants."
+        "This silence could cover alerts of another tenant. Name all labels of one of your alerts. If it has a label `tenant` of its own, match `exported_tenant`. In prometheus.tenant, you need a token for all tenants instead."
     )]
     Foreign,
     #[error(
@@ -84,14 +85,19 @@ impl Scope<'_> {
     }
 
     fn sent_labels(&self, labels: &Labels) -> Option<Labels> {
-        let mut labels = labels.clone();
-        if self.is_named {
-            labels.entry(TENANT.to_owned()).or_insert_with(|| self.tenant.to_owned());
-        }
-        self.client.sent_labels(labels)
+        self.client.sent_labels(Origin { tenant: self.tenant.into(), is_named: self.is_named }, labels.clone())
     }
 
-    /// A rule can set any label, but not the end of its alerts' link.
+    /// Follows an alert's own label `tenant` to its new name. Without such an alert, the matcher may mean another tenant.
+    fn exported(&self, matcher: &Matcher, alerts: &[Labels]) -> Matcher {
+        let mut own = alerts.iter().filter_map(|labels| labels.get(TENANT)).filter(|own| own.as_str() != self.tenant);
+        let is_own = self.is_named
+            && matcher.name == TENANT
+            && own.any(|own| matcher.operator() != "=" || *own == matcher.value);
+        if is_own { Matcher { name: EXPORTED_TENANT.to_owned(), ..matcher.clone() } } else { matcher.clone() }
+    }
+
+    /// A rule of `prometheus.tenant` can set any label, but not the end of its alerts' link.
     fn owns(&self, alert: &HeldAlert) -> bool {
         match alert.link.rsplit_once("&tenant=") {
             Some((_, tenant)) => tenant == url_encode(self.tenant),
@@ -140,14 +146,15 @@ impl Scope<'_> {
             let inhibited = status.inhibited_by.is_some_and(|alerts| !alerts.is_empty());
             Some(SentAlert { labels: labels.clone(), silenced_by: status.silenced_by.unwrap_or_default(), inhibited })
         };
-        Ok((firing.iter().filter_map(sent).collect(), self.silences().await?))
+        let alerts = in_bulk(firing.len(), || firing.iter().filter_map(sent).collect());
+        Ok((alerts, self.silences().await?))
     }
 
     /// Matchers that are the labels of an alert follow its relabelling. `None` if this group does not get the alert.
     fn relabelled(&self, matchers: &[Matcher], alerts: &[Labels]) -> Option<Vec<Matcher>> {
         let labels: Labels = matchers.iter().map(|matcher| (matcher.name.clone(), matcher.value.clone())).collect();
         if matchers.iter().any(|matcher| matcher.operator() != "=") || !alerts.contains(&labels) {
-            return Some(matchers.to_vec());
+            return Some(matchers.iter().map(|matcher| self.exported(matcher, alerts)).collect());
         }
         Some(self.sent_labels(&labels)?.iter().map(|(name, value)| Matcher::equal(name, value)).collect())
     }
@@ -162,7 +169,9 @@ impl Scope<'_> {
         let Some(mut matchers) = self.relabelled(asked, alerts) else { return Ok(None) };
         let (guard, empty) = (self.guard(), Labels::new());
         let probes = alerts.iter().chain([&empty]).filter(|labels| !labels.contains_key(TENANT));
-        if probes.filter_map(|labels| self.sent_labels(labels)).any(|sent| !fit(&[self.guard()], &sent)) {
+        if in_bulk(alerts.len(), || {
+            probes.filter_map(|labels| self.sent_labels(labels)).any(|sent| !fit(&[self.guard()], &sent))
+        }) {
             return Err(SilenceError::Relabelled);
         }
         matchers.retain(|matcher| *matcher != guard);
@@ -173,7 +182,9 @@ impl Scope<'_> {
             return Err(SilenceError::Foreign);
         }
         let meant = alerts.iter().filter(|labels| fit(asked, labels));
-        if meant.filter_map(|labels| self.sent_labels(labels)).any(|sent| !fit(&matchers, &sent)) {
+        if in_bulk(alerts.len(), || {
+            meant.filter_map(|labels| self.sent_labels(labels)).any(|sent| !fit(&matchers, &sent))
+        }) {
             return Err(SilenceError::Misses);
         }
         let matched = self.client.alerts(&matchers).await?;

@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use async_trait::async_trait;
 use tonic::Status;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup};
 use trine_query::rules::status::{GroupStatus, Health, RuleStates};
+use trine_store::fair::Report;
 
 use super::Ruler;
 use super::key::GroupKey;
@@ -16,12 +18,14 @@ use crate::rpc::{Call, proto};
 
 /// Groups without an owner that a warning names.
 const NAMED_MAX: usize = 5;
+/// Usual length of an alert in the answer of another node.
+const ALERT_JSON_BYTES: usize = 200;
 
 /// State of a group that this node evaluates, as clients see it.
 pub struct Shown {
     group: Arc<PlannedGroup>,
     state: ArcSwap<GroupState>,
-    /// State with the errors of an evaluation that is being repeated.
+    /// State with the errors of an evaluation or a write that is being repeated.
     tried: ArcSwapOption<GroupState>,
     counts: Mutex<GroupCounts>,
     evaluations: AtomicU64,
@@ -68,14 +72,14 @@ impl Shown {
         Self { group, state, tried, counts: Mutex::default(), evaluations, sending }
     }
 
-    pub(super) fn set(&self, state: GroupState) {
-        self.state.store(Arc::new(state));
-        self.tried.store(None);
+    pub(super) fn set(&self, state: Arc<GroupState>) {
+        let before = (self.state.swap(state), self.tried.swap(None));
+        in_bulk(before.0.items(), || drop(before));
     }
 
     /// Notes the errors of an evaluation that is repeated now.
     pub(super) fn set_tried(&self, state: GroupState) {
-        self.tried.store(Some(Arc::new(state)));
+        in_bulk(state.items(), || self.tried.store(Some(Arc::new(state))));
     }
 
     /// The state as clients see it.
@@ -101,6 +105,11 @@ impl Shown {
         self.sending.clone()
     }
 
+    /// Requests that the Alertmanagers have yet to answer.
+    pub(super) fn unanswered(&self) -> usize {
+        Arc::strong_count(&self.sending) - 1
+    }
+
     pub(super) fn count(&self, state: &GroupState, last: Last) {
         self.evaluations.fetch_add(1, Ordering::Relaxed);
         let rules = &state.rules;
@@ -116,7 +125,7 @@ impl Shown {
     /// The state for another version of the group; `None` before the first evaluation.
     pub(super) fn carried(&self, next: &PlannedGroup, group: &PlannedGroup) -> Option<GroupState> {
         let state = self.state.load();
-        (self.evaluations.load(Ordering::Relaxed) > 0).then(|| next.continued(group, &state))
+        (self.evaluations.load(Ordering::Relaxed) > 0).then(|| in_bulk(state.items(), || next.continued(group, &state)))
     }
 }
 
@@ -124,9 +133,38 @@ impl Ruler {
     /// States of a tenant's groups on this node.
     pub(crate) fn own_states(&self, tenant: &str) -> Vec<GroupStatus> {
         let interval_ms = self.wanted.load().around.interval_ms;
-        let shown = self.shown();
-        let of_tenant = shown.iter().filter(|(key, _)| *key.tenant == *tenant);
-        of_tenant.map(|(key, shown)| shown.group.status(key.file(), &shown.visible(), interval_ms)).collect()
+        // Other tenants need the lock while the alerts are copied.
+        let mut groups = Vec::new();
+        for (key, shown) in self.shown().iter().filter(|(key, _)| *key.tenant == *tenant) {
+            groups.push((key.file().to_owned(), shown.group.clone(), shown.visible()));
+        }
+        let items = groups.iter().map(|(_, _, state)| state.rules.len() + state.items()).sum();
+        in_bulk(items, || {
+            groups.into_iter().map(|(file, group, state)| group.status(&file, &state, interval_ms)).collect()
+        })
+    }
+
+    /// The same as JSON, for another node.
+    pub(crate) fn own_states_json(&self, tenant: &str) -> serde_json::Result<Vec<u8>> {
+        let groups = self.own_states(tenant);
+        let rules = groups.iter().flat_map(|group| &group.rules);
+        let items = rules.map(|rule| 1 + rule.alerting.as_ref().map_or(0, |rule| rule.alerts.len())).sum();
+        in_bulk(items, move || serde_json::to_vec(&groups))
+    }
+
+    /// The pool `rule_slots`, in groups that are being evaluated.
+    pub(crate) fn places_report(&self) -> Report {
+        self.lanes.report()
+    }
+
+    /// The pool `alerts`, in bytes.
+    pub(crate) fn alerts_report(&self) -> Report {
+        self.context.budget.rules.report()
+    }
+
+    /// The pool `alert_queue`, in alerts.
+    pub(crate) fn queue_report(&self) -> Report {
+        self.notifier.report()
     }
 
     /// Counts of all groups on this node, by file and name.
@@ -137,7 +175,7 @@ impl Ruler {
             name: key.name.clone(),
             interval_ms: shown.group.group.interval_ms.unwrap_or(interval_ms),
             rules: shown.group.group.rules.len(),
-            counts: GroupCounts { is_sending: Arc::strong_count(&shown.sending) > 1, ..*shown.counts() },
+            counts: GroupCounts { is_sending: shown.unanswered() > 0, ..*shown.counts() },
         };
         self.shown().iter().map(count).collect()
     }
@@ -195,6 +233,7 @@ impl Question for proto::RulesRequest {
     async fn send(&self, mut call: Call) -> Result<Self::Reply, Status> {
         let request = Self { to: call.to, tenant: self.tenant.clone() };
         let reply = call.client.rules(request).await?.into_inner();
-        serde_json::from_slice(&reply.groups).map_err(|error| Status::data_loss(format!("states of rules: {error}")))
+        in_bulk(reply.groups.len() / ALERT_JSON_BYTES, || serde_json::from_slice::<Self::Reply>(&reply.groups))
+            .map_err(|error| Status::data_loss(format!("states of rules: {error}")))
     }
 }

@@ -49,9 +49,15 @@ impl ActiveAlert {
     /// Whether Alertmanagers should hear of the alert at an evaluation: when it fires and ends, and then in intervals, because an
     /// Alertmanager forgets an alert that it does not hear of.
     pub fn is_due(&self, evaluation_ms: i64, previous_ms: i64, resend_ms: i64) -> bool {
+        let is_unsent = !self.is_sent && self.state() != AlertState::Pending;
+        is_unsent || self.is_scheduled(evaluation_ms, previous_ms, resend_ms)
+    }
+
+    /// The same without the retries of an alert that an Alertmanager has not accepted.
+    pub fn is_scheduled(&self, evaluation_ms: i64, previous_ms: i64, resend_ms: i64) -> bool {
         let Some(changed_ms) = self.resolved_ms.or(self.fired_ms) else { return false };
         let resends = |at_ms: i64| (at_ms - changed_ms).div_euclid(resend_ms.max(1));
-        !self.is_sent || previous_ms < changed_ms || resends(evaluation_ms) > resends(previous_ms)
+        previous_ms < changed_ms || resends(evaluation_ms) > resends(previous_ms)
     }
 
     pub fn status(&self, labels: &Labels) -> AlertStatus {

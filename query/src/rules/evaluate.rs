@@ -1,6 +1,11 @@
 //! Evaluates a group at one time.
+mod state;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
@@ -10,20 +15,28 @@ use trine_store::model::Labels;
 
 use super::Sample;
 use super::alerts::{self, Alerts, Found, Refused};
+use super::bulk::in_bulk;
 use super::charge::{NoRoom, StateCharge, alert_bytes, state_bytes};
 use super::expression::{self, Element};
 use super::group::{Alert, Group, Kind, Language, Rule};
 use super::hold::{self, Hold};
 use super::overlay::Overlay;
+use super::packed::Packed;
 use super::status::{AlertingStatus, GroupStatus, Health, RuleStatus};
 use super::waves::waves;
+use crate::error::Error;
 use crate::go::template::{self, AlertScope, Queries, QuerySample};
 use crate::memory::Account;
 use crate::panics;
 use crate::scatter::{QueryContext, Scatter};
+use crate::stop::{Stop, off_thread};
+
+pub use state::{GroupState, RuleState};
 
 /// Rules of a group that are evaluated at once.
 pub(super) const RULES_AT_ONCE: usize = 4;
+/// Alerts of a rule whose templates take less time than a change of thread is worth.
+const INLINE_ALERTS_MAX: usize = 32;
 /// Error of a recording rule whose series cannot be told apart.
 pub(super) const SAME_LABELS: &str = "vector contains metrics with the same labelset after applying rule labels";
 
@@ -37,30 +50,6 @@ pub struct PlannedGroup {
     queries: Vec<String>,
     /// Time for which a hole in the data changes the result, by rule. `None` for a rule that reads no data.
     ranges_ms: Vec<Option<i64>>,
-}
-
-/// Results of a group up to an evaluation time.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct GroupState {
-    /// Unix ms of the last evaluation; 0 before the first one.
-    pub evaluated_ms: i64,
-    /// By rule.
-    pub rules: Vec<RuleState>,
-    /// Unix ms at which the last hole in the data ended. Alerts are not evaluated for earlier times.
-    pub alerts_from_ms: i64,
-}
-
-/// Results of one rule up to an evaluation time.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct RuleState {
-    pub alerts: Alerts,
-    /// Series that the last evaluation wrote. They end once an evaluation does not write them any more.
-    pub written: BTreeSet<Labels>,
-    pub health: Health,
-    pub error: Option<String>,
-    pub elapsed_s: f64,
-    /// Memory charged for `alerts` and `written`.
-    pub charge: StateCharge,
 }
 
 /// Everything besides the group that an evaluation depends on.
@@ -132,10 +121,11 @@ impl PlannedGroup {
     ) -> Evaluation {
         let time_ms = evaluation_ms - self.group.query_offset_ms.unwrap_or(0) as i64;
         let mut outcomes: Vec<Option<Outcome>> = self.group.rules.iter().map(|_| None).collect();
-        for wave in &self.waves {
+        let unknown = RuleState::default();
+        for (number, wave) in self.waves.iter().enumerate() {
             let mut evaluating: Vec<BoxFuture<'_, (usize, Outcome)>> = Vec::with_capacity(wave.len());
             for &position in wave.iter().filter(|position| which.has(&self.group.rules[**position])) {
-                let before = state.rules.get(position).cloned().unwrap_or_default();
+                let before = state.rules.get(position).unwrap_or(&unknown);
                 let hold = match (which, self.ranges_ms[position]) {
                     (Which::AfterHole { settle_ms }, Some(range_ms)) => {
                         Hold::after_hole(state.alerts_from_ms, time_ms, settle_ms, range_ms)
@@ -146,11 +136,21 @@ impl PlannedGroup {
                 evaluating.push(Box::pin(async move { (position, rule.await) }));
             }
             let done: Vec<(usize, Outcome)> = stream::iter(evaluating).buffer_unordered(RULES_AT_ONCE).collect().await;
+            // The overlay of a live group ends with its evaluation.
+            let is_read = number + 1 < self.waves.len() || !around.ctx.memory.is_for_rules();
             for (position, outcome) in done {
-                around.overlay.add(outcome.samples.iter().cloned());
+                if is_read {
+                    in_bulk(outcome.samples.len(), || around.overlay.add(outcome.samples.iter().cloned()));
+                }
                 outcomes[position] = Some(outcome);
             }
         }
+        let samples: usize = outcomes.iter().flatten().map(|outcome| outcome.samples.len()).sum();
+        in_bulk(samples.max(state.items()), || Self::joined(state, evaluation_ms, outcomes))
+    }
+
+    /// The outcome of a group from those of its rules. A rule without one keeps its state.
+    fn joined(state: &GroupState, evaluation_ms: i64, outcomes: Vec<Option<Outcome>>) -> Evaluation {
         let mut out = Evaluation {
             state: GroupState {
                 evaluated_ms: evaluation_ms,
@@ -209,7 +209,7 @@ impl PlannedGroup {
     async fn rule(
         &self,
         position: usize,
-        mut before: RuleState,
+        before: &RuleState,
         (evaluation_ms, time_ms): (i64, i64),
         hold: Hold,
         around: &Surroundings,
@@ -217,37 +217,18 @@ impl PlannedGroup {
         let rule = &self.group.rules[position];
         #[expect(clippy::disallowed_methods, reason = "clients see how long a rule takes")]
         let started = Instant::now();
-        before.charge.open(&around.state_memory);
-        let bytes_before = state_bytes(&before.alerts, &before.written);
-        let results = panics::contain_async(self.results(rule, &before, (evaluation_ms, time_ms), hold, around)).await;
+        let mut charge = before.charge.clone();
+        charge.open(&around.state_memory);
+        let results = self.results(rule, before, &charge, (evaluation_ms, time_ms), hold, around);
+        let results = panics::contain_async(results).await;
         let results = results.unwrap_or_else(|panicked| Err(Failure::lasting(panicked.to_string())));
-        let results = results.and_then(|(samples, alerts)| {
-            let written: BTreeSet<Labels> = samples.iter().map(|sample| sample.labels.clone()).collect();
-            let bytes = state_bytes(&alerts, &written);
-            match before.charge.grow_to(bytes) {
-                // Alerts from another owner may never have fitted, and must still be able to end.
-                Err(error) if bytes > bytes_before => Err(Failure::from(error)),
-                _ => Ok((samples, alerts, written, bytes)),
-            }
+        let items = before.items().max(results.as_ref().map_or(0, |(samples, _)| samples.len()));
+        let mut outcome = in_bulk(items, || {
+            let outcome = results.and_then(|(samples, alerts)| Outcome::new(before, &charge, samples, alerts, time_ms));
+            outcome.unwrap_or_else(|failure| Outcome::failed(before, charge, failure))
         });
-        before.elapsed_s = started.elapsed().as_secs_f64();
-        match results {
-            Ok((mut samples, alerts, written, bytes)) => {
-                before.charge.shrink_to(bytes);
-                let ended = before.written.difference(&written);
-                samples.extend(ended.map(|labels| Sample::stale(labels.clone(), time_ms)));
-                let state = RuleState { alerts, written, health: Health::Ok, error: None, ..before };
-                Outcome { state, samples, is_passing_failure: false }
-            }
-            Err(Failure { message, cause }) => {
-                if cause == Cause::AlertLimit {
-                    before.alerts.clear();
-                }
-                before.charge.shrink_to(state_bytes(&before.alerts, &before.written));
-                let state = RuleState { health: Health::Err, error: Some(message), ..before };
-                Outcome { state, samples: Vec::new(), is_passing_failure: cause == Cause::Passing }
-            }
-        }
+        outcome.state.elapsed_s = started.elapsed().as_secs_f64();
+        outcome
     }
 
     /// The samples of a rule, and its alerts.
@@ -255,27 +236,36 @@ impl PlannedGroup {
         &self,
         rule: &Rule,
         before: &RuleState,
+        charge: &StateCharge,
         (evaluation_ms, time_ms): (i64, i64),
         hold: Hold,
         around: &Surroundings,
     ) -> Result<(Vec<Sample>, Alerts), Failure> {
         panics::provoke("rule", rule.expr.as_bytes());
         let scatter: Arc<dyn Scatter> = around.overlay.clone();
-        let found = expression::evaluate(self.language, &scatter, &around.query(), &rule.expr, time_ms).await;
-        let found = found.map_err(|error| {
-            let cause = if error.is_passing() { Cause::Passing } else { Cause::Lasting };
-            Failure { message: error.to_string(), cause }
-        })?;
+        let found = {
+            let ctx = around.query();
+            let mut asking = pin!(expression::evaluate(self.language, &scatter, &ctx, &rule.expr, time_ms));
+            // A query that waits for a shard would not notice that another tenant needs its memory.
+            poll_fn(|context| match asking.as_mut().poll(context) {
+                Poll::Pending => ctx.memory.poll_yield(context).map(|()| Err(Error::Memory(ctx.memory.refusal()))),
+                ready => ready,
+            })
+            .await?
+        };
         match &rule.kind {
-            Kind::Record(name) => Ok((self.recorded(name, rule, found, time_ms)?, Alerts::new())),
+            Kind::Record(name) => {
+                Ok((in_bulk(found.len(), || self.recorded(name, rule, found, time_ms))?, Alerts::new()))
+            }
             Kind::Alert(alert) => {
                 // Far too many alerts fail here, before any template is expanded.
-                before
-                    .charge
-                    .grow_to(found.iter().map(|element| alert_bytes(&element.labels, &BTreeMap::new())).sum())?;
-                let found = self.expanded(alert, rule, found, time_ms, around, before.charge.clone()).await?;
-                let alerts = alerts::advance(&before.alerts, found, alert, self.group.limit, evaluation_ms, hold)?;
-                Ok((series_of(&alert.name, &alerts, time_ms), alerts))
+                charge.grow_to(found.iter().map(|element| alert_bytes(&element.labels, &BTreeMap::new())).sum())?;
+                let found = self.expanded(alert, rule, found, time_ms, around, charge.clone()).await?;
+                in_bulk(found.len().max(before.items()), || {
+                    let known = before.continuing(&found, hold);
+                    let alerts = alerts::advance(&known, found, alert, self.group.limit, evaluation_ms, hold)?;
+                    Ok((series_of(&alert.name, &alerts, time_ms), alerts))
+                })
             }
         }
     }
@@ -325,12 +315,21 @@ impl PlannedGroup {
         let labels: BTreeMap<String, String> =
             self.labels_of(rule).map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let texts = Texts { name: alert.name.clone(), labels, annotations: alert.annotations.clone() };
+        let ctx = around.query();
+        let stop = Stop::at(ctx.deadline);
+        let _waiting = stop.on_drop();
+        // Rules at past times choose their thread themselves.
+        let is_live = ctx.memory.is_for_rules();
+        let is_heavy = is_live && (found.len() > INLINE_ALERTS_MAX || texts.may_loop());
         let around = around.clone();
         let expand = move |runtime: Option<tokio::runtime::Handle>| -> Result<Vec<Found>, Failure> {
             let queries = Asker { around: &around, runtime, time_ms, passing: Mutex::default() };
             let mut out = Vec::with_capacity(found.len());
             let mut bytes = 0;
             for element in found {
+                if is_live {
+                    stop.check()?;
+                }
                 let one = texts.expand(&element, &queries);
                 bytes += alert_bytes(&one.labels, &one.annotations);
                 charge.grow_to(bytes)?;
@@ -347,6 +346,7 @@ impl PlannedGroup {
                 let expanding = runtime.spawn_blocking(move || expand(Some(waiting)));
                 expanding.await.map_err(|error| Failure::lasting(format!("expand templates: {error}")))?
             }
+            _ if is_heavy => off_thread(&ctx, move || panics::contain(|| expand(None)).map_err(Error::from)).await?,
             _ => expand(None),
         }
     }
@@ -410,6 +410,41 @@ struct Outcome {
     is_passing_failure: bool,
 }
 
+impl Outcome {
+    /// The outcome of a rule with results, if they fit into the memory.
+    fn new(
+        before: &RuleState,
+        charge: &StateCharge,
+        mut samples: Vec<Sample>,
+        alerts: Alerts,
+        time_ms: i64,
+    ) -> Result<Self, Failure> {
+        let written: BTreeSet<Labels> = samples.iter().map(|sample| sample.labels.clone()).collect();
+        let bytes = state_bytes(&alerts, &written);
+        // Alerts from another owner may never have fitted, and must still be able to end.
+        if let Err(error) = charge.grow_to(bytes)
+            && bytes > before.bytes()
+        {
+            return Err(error.into());
+        }
+        charge.shrink_to(bytes);
+        samples.extend(before.written.difference(&written).map(|labels| Sample::stale(labels.clone(), time_ms)));
+        let state = RuleState { alerts, written, health: Health::Ok, charge: charge.clone(), ..RuleState::default() };
+        Ok(Self { state, samples, is_passing_failure: false })
+    }
+
+    fn failed(before: &RuleState, charge: StateCharge, Failure { message, cause }: Failure) -> Self {
+        let mut state = RuleState { charge, ..before.clone() };
+        if cause == Cause::AlertLimit {
+            state.alerts.clear();
+            state.packed = Packed::default();
+        }
+        state.charge.shrink_to(state.bytes());
+        state.fail(message);
+        Self { state, samples: Vec::new(), is_passing_failure: cause == Cause::Passing }
+    }
+}
+
 /// Reason for a rule without results.
 pub(super) struct Failure {
     pub(super) message: String,
@@ -433,7 +468,13 @@ impl Failure {
 
 impl From<NoRoom> for Failure {
     fn from(error: NoRoom) -> Self {
-        Self::lasting(error.to_string())
+        Self { message: error.to_string(), cause: if error.is_passing { Cause::Passing } else { Cause::Lasting } }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { message: error.to_string(), cause: if error.is_passing() { Cause::Passing } else { Cause::Lasting } }
     }
 }
 
@@ -473,6 +514,12 @@ struct Texts {
 }
 
 impl Texts {
+    /// Whether a single alert may take long.
+    fn may_loop(&self) -> bool {
+        let mut texts = self.labels.values().chain(self.annotations.values());
+        texts.any(|text| text.contains("{{") && (text.contains("range") || text.contains("template")))
+    }
+
     fn expand(&self, element: &Element, queries: &Asker<'_>) -> Found {
         let labels: BTreeMap<String, String> =
             element.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();

@@ -1,6 +1,9 @@
 //! Holes in the data of a group. Alerts are not evaluated for the times in a hole, and then wait for new data.
+use std::sync::Arc;
+
 use tracing::debug;
 use trine_query::rules::alerts;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::GroupState;
 use trine_query::rules::group::Kind;
 use trine_query::rules::status::AlertState;
@@ -41,10 +44,19 @@ impl<G: RuleEnv> Drive<G> {
     pub(super) async fn bridge(
         &self,
         saved: &mut Saved<G::Registers>,
-        state: &mut GroupState,
+        state: &mut Arc<GroupState>,
         end_ms: i64,
     ) -> Result<(), Lost> {
         debug!(group = self.key.name, end_ms, "the data of a group have a hole, so its alerts wait for new data");
+        in_bulk(state.items(), || self.hold(Arc::make_mut(state), end_ms));
+        self.save(saved, state).await?;
+        self.shown.set(state.clone());
+        // The Alertmanagers are about to end the alerts that they still have.
+        self.send_firing(state).await
+    }
+
+    /// Lets the alerts wait for the data after a hole.
+    fn hold(&self, state: &mut GroupState, end_ms: i64) {
         let now_ms = self.env.now_ms();
         let last_ms = state.evaluated_ms.max(state.alerts_from_ms);
         for (rule, of_rule) in self.group.group.rules.iter().zip(&mut state.rules) {
@@ -61,9 +73,5 @@ impl<G: RuleEnv> Drive<G> {
             }
         }
         state.alerts_from_ms = end_ms;
-        self.save(saved, state).await?;
-        self.shown.set(state.clone());
-        // The Alertmanagers are about to end the alerts that they still have.
-        self.send_firing(state).await
     }
 }

@@ -15,8 +15,9 @@ use trine_collect::http::{HttpError, HttpLimits};
 use trine_protocol::alerting::Matcher;
 use trine_query::go::template::url_encode;
 
-use super::group::{Group, relabelled};
+use super::group::Group;
 use super::message::rfc_3339;
+use super::origin::Origin;
 use super::{Current, Notification};
 
 /// Limits for one member. An answer has room for about 30,000 alerts.
@@ -90,9 +91,9 @@ pub(crate) struct Client {
 
 impl Client {
     /// Returns the labels with which an alert arrives. `None` if relabelling drops it.
-    pub(crate) fn sent_labels(&self, labels: Labels) -> Option<Labels> {
-        let alert = self.current.relabelled(Notification { labels, ..Notification::default() })?;
-        relabelled(&alert.labels, &self.group.config.alert_relabel_configs)
+    pub(crate) fn sent_labels(&self, origin: Origin, labels: Labels) -> Option<Labels> {
+        let alert = self.current.relabelled(Notification { origin, labels, ..Notification::default() })?;
+        alert.origin.relabelled(&alert.labels, &self.group.config.alert_relabel_configs)
     }
 
     pub(crate) fn external_label(&self, name: &str) -> &str {

@@ -1,7 +1,7 @@
 //! One group of Alertmanagers: a section of the configuration, whose members get the same alerts.
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -80,6 +80,14 @@ impl Group {
         self.members.load_full()
     }
 
+    /// Whether the tenant crowds the queue of each member that works. A dead or slow member alone holds up no alert.
+    pub(super) fn is_crowded_by(&self, tenant: &str) -> bool {
+        let members = self.members();
+        let mailboxes = members.active.values().map(|sender| &sender.mailbox);
+        let mut working = mailboxes.filter(|mailbox| !mailbox.is_failing.load(Ordering::Relaxed)).peekable();
+        working.peek().is_some() && working.all(|mailbox| mailbox.queue().is_crowded_by(tenant))
+    }
+
     /// Adds alerts to the queues of all members. Relabelling may drop an alert, which then counts as accepted.
     pub(super) fn push<'a>(&self, alerts: impl Iterator<Item = (&'a Notification, Ticket)>) {
         let now = Instant::now();
@@ -89,7 +97,7 @@ impl Group {
             let message = if rules.is_empty() {
                 Message::new(alert)
             } else {
-                let Some(labels) = relabelled(&alert.labels, rules) else {
+                let Some(labels) = alert.origin.relabelled(&alert.labels, rules) else {
                     ticket.accept();
                     continue;
                 };

@@ -1,9 +1,12 @@
 //! Alerts in the format of Alertmanager's API v2.
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
+
+use super::origin::Origin;
 
 /// Time for which a resolved alert is tried again, as long as Prometheus sends one again.
 const RESOLVED_LIFETIME: Duration = Duration::from_mins(15);
@@ -11,6 +14,7 @@ const RESOLVED_LIFETIME: Duration = Duration::from_mins(15);
 /// One state of an alert.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Notification {
+    pub origin: Origin,
     /// Identity of the alert.
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
@@ -29,6 +33,7 @@ pub(super) type Key = [u8; 16];
 /// A notification as a group of Alertmanagers gets it. The queues of the group share it.
 #[derive(Debug)]
 pub(super) struct Message {
+    pub(super) tenant: Arc<str>,
     pub(super) key: Key,
     pub(super) time_ms: i64,
     /// Hash of the whole message.
@@ -54,6 +59,7 @@ impl Message {
         })?;
         let firing_ms = u64::try_from(alert.ends_at_ms.saturating_sub(alert.time_ms)).unwrap_or(0);
         Ok(Self {
+            tenant: alert.origin.tenant.clone(),
             key: first_bytes(&hasher.finalize()),
             time_ms: alert.time_ms,
             lot: u64::from_le_bytes(first_bytes(&blake3::hash(json.as_bytes()))),

@@ -1,5 +1,6 @@
 //! Sender to one Alertmanager, with a queue of its own. A slow or dead Alertmanager therefore delays no other.
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::error::chain;
 use crate::ruler::PANICS;
 
 /// Alerts of one request, as in Prometheus.
-pub(super) const BATCH_ALERTS_MAX: usize = 256;
+pub(crate) const BATCH_ALERTS_MAX: usize = 256;
 /// Alerts of one request in bytes, beyond the first one.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// Longest answer.
@@ -63,6 +64,8 @@ pub(super) struct Counts {
 pub(super) struct Mailbox {
     queue: Mutex<Queue>,
     filled: Notify,
+    /// Whether the last request has failed for another reason than its alerts.
+    pub(super) is_failing: AtomicBool,
     pub(super) counts: Counts,
 }
 
@@ -100,6 +103,7 @@ impl Sender {
         let mailbox = Arc::new(Mailbox {
             queue: Mutex::new(Queue::new(limits)),
             filled: Notify::new(),
+            is_failing: AtomicBool::new(false),
             counts: Counts::default(),
         });
         let mut task = JoinSet::new();
@@ -126,15 +130,19 @@ impl Post {
         let mut pause = PAUSE_MIN;
         loop {
             let batch = self.mailbox.next_batch().await;
-            match self.send(batch).await {
-                Ok(()) => pause = PAUSE_MIN,
-                Err((error, failed)) => {
-                    let (alertmanager, alerts) = (&self.url, failed.len());
-                    warn!(%alertmanager, alerts, error = chain(&error), "alerts were not accepted and are tried again");
-                    self.mailbox.push(failed);
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(PAUSE_MAX);
-                }
+            let sent = self.send(batch).await;
+            // One tenant's bad alerts must not make the pauses of all tenants grow.
+            let is_failing = sent.as_ref().is_err_and(|(error, _)| !error.blames_content());
+            self.mailbox.is_failing.store(is_failing, Relaxed);
+            if !is_failing {
+                pause = PAUSE_MIN;
+            }
+            if let Err((error, failed)) = sent {
+                let (alertmanager, alerts) = (&self.url, failed.len());
+                warn!(%alertmanager, alerts, error = chain(&error), "alerts were not accepted and are tried again");
+                self.mailbox.push(failed);
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(PAUSE_MAX);
             }
         }
     }
@@ -150,6 +158,8 @@ impl Post {
         while let Some(mut part) = parts.pop() {
             match self.post(&part).await {
                 Ok(()) => part.into_iter().flat_map(|alert| alert.tickets).for_each(|ticket| ticket.accept()),
+                // Each tenant gets a request of its own, however many bad alerts another one has.
+                Err(error) if error.blames_content() && has_tenants(&part) => parts.extend(by_tenant(part)),
                 Err(error) if error.blames_content() && part.len() > 1 && parts_count < PARTS_MAX => {
                     parts_count += 2;
                     parts.push(part.split_off(part.len() / 2));
@@ -208,4 +218,17 @@ impl Post {
         }
         result
     }
+}
+
+/// Whether the alerts belong to several tenants.
+fn has_tenants(alerts: &[Waiting]) -> bool {
+    alerts.iter().any(|alert| alert.message.tenant != alerts[0].message.tenant)
+}
+
+fn by_tenant(alerts: Vec<Waiting>) -> impl Iterator<Item = Vec<Waiting>> {
+    let mut parts: BTreeMap<Arc<str>, Vec<Waiting>> = BTreeMap::new();
+    for alert in alerts {
+        parts.entry(alert.message.tenant.clone()).or_default().push(alert);
+    }
+    parts.into_values()
 }

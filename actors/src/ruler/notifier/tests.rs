@@ -242,3 +242,53 @@ async fn alertmanagers_come_and_go_with_discovery() {
     assert_eq!(names(&second.next().await), ["late"]);
     assert!(first.requests().is_empty());
 }
+
+#[tokio::test]
+async fn an_alert_cannot_take_the_name_of_another_tenant() {
+    let labels = |text: &str| -> Labels {
+        text.split(' ')
+            .filter_map(|pair| pair.split_once('='))
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect()
+    };
+    let (sets, drops) = ("[{target_label: tenant, replacement: b}]", "[{regex: tenant, action: labeldrop}]");
+    let mut server = accepting();
+    for (is_named, own, for_all, for_group, expected) in [
+        (true, "", "[]", "[]", "tenant=a"),
+        (true, "tenant=a", "[]", "[]", "tenant=a"),
+        (true, "tenant=b", "[]", "[]", "tenant=a exported_tenant=b"),
+        (true, "tenant=b exported_tenant=c", "[]", "[]", "tenant=a exported_tenant=b exported_exported_tenant=c"),
+        (true, "", sets, drops, "tenant=a exported_tenant=b"),
+        (true, "", drops, sets, "tenant=a exported_tenant=b"),
+        (false, "tenant=b", "[]", "[]", "tenant=b"),
+        (false, "", "[]", "[]", "tenant=external"),
+    ] {
+        let alertmanagers =
+            vec![AlertmanagerConfig { alert_relabel_configs: rules(for_group), ..group(&[server.address]) }];
+        let config =
+            AlertingConfig { alert_relabel_configs: rules(for_all), alertmanagers, ..AlertingConfig::default() };
+        let notifier = Notifier::new(QueueLimits::default());
+        notifier.apply(&labels("tenant=external"), &config).unwrap();
+        let origin = Origin { tenant: "a".into(), is_named };
+        let [own, expected] = [own, expected].map(|text| labels(&format!("job=j {text}")));
+        assert_eq!(notifier.clients()[0].sent_labels(origin.clone(), own.clone()).as_ref(), Some(&expected));
+        assert_eq!(
+            notifier.send(vec![Notification { origin, labels: own, ..alert("", 1) }]).wait(PATIENCE).await,
+            [true]
+        );
+        assert_eq!(server.next().await.json()[0]["labels"], serde_json::json!(expected));
+    }
+}
+
+#[tokio::test]
+async fn bad_alerts_of_one_tenant_do_not_hold_up_another() {
+    let mut server = Mock::start(|request| {
+        if names(request).iter().any(|name| name != "good") { reply(400, &[], "") } else { Response::default() }
+    });
+    let notifier = notifier(vec![group(&[server.address])]);
+    let mut alerts: Vec<_> = (0..1_000).map(|i| alert(&i.to_string(), 1)).collect();
+    alerts.push(Notification { origin: Origin { tenant: "quiet".into(), is_named: true }, ..alert("good", 1) });
+    let _delivery = notifier.send(alerts);
+    assert_eq!(names(&server.next().await).len(), BATCH_ALERTS_MAX);
+    assert_eq!(names(&server.next().await), ["good"]);
+}

@@ -18,6 +18,7 @@ use trine_query::rules::evaluate::{Evaluation, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_store::fair::Pool;
 use trine_store::model::{Labels, Slot};
 
 use crate::context::registers::{Register, RegisterChange, RegisterError};
@@ -28,6 +29,8 @@ use crate::ruler::env::{Registers, RuleEnv};
 use crate::ruler::key::{GroupKey, Source};
 use crate::ruler::notifier::Notification;
 use crate::ruler::outage::Outage;
+use crate::ruler::places::Place;
+use crate::ruler::refusals::Refusals;
 
 pub(super) const NODES: usize = 3;
 pub(super) const SECOND: i64 = 1_000;
@@ -168,6 +171,16 @@ impl RuleEnv for Node {
         })
     }
 
+    async fn turn_to_write(&self, _tenant: &Arc<str>) -> Option<Place<'_>> {
+        None
+    }
+
+    fn state_pool(&self) -> Option<&Pool> {
+        None
+    }
+
+    async fn room_to_send(&self, _tenant: &str, _deadline: Instant) {}
+
     fn started_ms(&self) -> i64 {
         START
     }
@@ -210,7 +223,7 @@ impl RuleEnv for Node {
         world.leader == Some(self.id) || world.bug == Bug::SleepingOwner
     }
 
-    async fn store(&self, evaluation: &Evaluation, _changes: &Changes<'_>) -> Result<(), WriteError> {
+    async fn store(&self, evaluation: &Evaluation, _changes: &Changes<'_>) -> Result<Refusals, WriteError> {
         turn().await;
         let is_lost = {
             let mut world = self.world();
@@ -225,7 +238,7 @@ impl RuleEnv for Node {
         let retry_after = Duration::ZERO;
         match is_lost {
             true => Err(WriteError::Unavailable { shard: 0, reason: "no leader".to_owned(), retry_after }),
-            false => Ok(()),
+            false => Ok(Refusals::default()),
         }
     }
 

@@ -1,4 +1,8 @@
 //! Groups over series in memory.
+use std::task::Waker;
+
+use trine_store::fair::{Limit, Pool};
+
 use super::*;
 use crate::memory::QueryMemory;
 use crate::rules::group::{ReadOptions, read_file};
@@ -87,4 +91,40 @@ async fn rules_whose_state_does_not_fit_fail_alone() {
     assert!(memory.held_bytes() > 0);
     drop(state);
     assert_eq!(memory.held_bytes(), 0);
+}
+
+#[tokio::test]
+async fn the_largest_tenant_yields_its_memory_and_its_alerts_go_on() {
+    let rules = "groups: [{name: g, rules: [{alert: a, expr: x, annotations: {summary: '{{ $labels.id }} is down'}}]}]";
+    let groups = read_file(rules, Language::PromQl, ReadOptions::default()).unwrap();
+    let group = PlannedGroup::new(groups.into_iter().next().unwrap(), Language::PromQl);
+    let evaluate = async |state: &GroupState, series: u32, time_ms: i64| {
+        let data = Arc::new(Overlay::alone());
+        let labels = |id: u32| Labels::from_pairs([("__name__", "x"), ("id", id.to_string().as_str())]).unwrap();
+        data.add((0..series).map(|id| Sample::float(labels(id), time_ms, 1.0)));
+        group.evaluate(state, time_ms, &surroundings(&data, Account::unbounded()), Which::All).await.state
+    };
+    let capacity = evaluate(&GroupState::default(), 2_000, 1_000).await.rules[0].bytes();
+    let pool = Pool::new(Limit { capacity, reserve: capacity / 8 });
+    let [large, small] = ["large", "small"].map(|tenant| {
+        let mut state = GroupState::default();
+        state.join(1, &pool, &Arc::from(tenant));
+        state
+    });
+    let mut large = evaluate(&large, 2_000, 1_000).await;
+    let small = evaluate(&small, 50, 1_000).await;
+    let seen = [&large, &small].map(|state| (state.rules[0].alerts.len(), state.must_yield(Waker::noop())));
+    assert_eq!(seen, [(2_000, true), (50, false)], "{:?}", pool.report());
+
+    large.make_room();
+    assert!(pool.total() < capacity / 10 && !large.must_yield(Waker::noop()), "{:?}", pool.report());
+    let firing = |state: &GroupState| {
+        let rule = &state.rules[0];
+        let all = (0..rule.pieces()).flat_map(|position| rule.piece(position).into_owned().into_values());
+        let whole = all.filter(|alert| alert.fired_ms == Some(1_000) && alert.annotations.len() == 1);
+        (rule.health, whole.filter(|alert| alert.resolved_ms.is_none() && !alert.is_dormant()).count())
+    };
+    let large = evaluate(&large, 2_000, 2_000).await;
+    assert_eq!(firing(&large), (Health::Err, 2_000));
+    assert_eq!(firing(&evaluate(&large, 100, 3_000).await), (Health::Ok, 100), "a result that fits ends the yield");
 }

@@ -16,7 +16,7 @@ const ZSTD_LEVEL: i32 = 3;
 pub(in crate::tsdb) const RAW_BYTES_LIMIT: u64 = 256 << 20;
 
 /// Appends `raw`, compressed when that is smaller.
-pub(in crate::tsdb) fn pack(raw: &[u8], out: &mut Vec<u8>) {
+pub fn pack(raw: &[u8], out: &mut Vec<u8>) {
     let packed = zstd::bulk::compress(raw, ZSTD_LEVEL).ok().filter(|packed| packed.len() < raw.len());
     out.push(if packed.is_some() { ZSTD } else { STORED });
     put_uvarint(out, raw.len() as u64);
@@ -24,7 +24,7 @@ pub(in crate::tsdb) fn pack(raw: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Undoes [`pack`]. Memory grows with what is really there, not with what the length claims.
-pub(in crate::tsdb) fn unpack(bytes: &[u8]) -> Result<Vec<u8>, Error> {
+pub fn unpack(bytes: &[u8]) -> Result<Vec<u8>, Error> {
     let mut r = Reader::new(bytes);
     let form = r.u8("packing")?;
     let raw_len = r.uvarint("packed length")?;

@@ -116,3 +116,21 @@ async fn a_newer_state_answers_for_the_older_one() {
     assert_eq!(first.wait(Duration::MAX).await, [true, false], "b was never accepted");
     assert_eq!(second.wait(Duration::MAX).await, [true]);
 }
+
+#[test]
+fn storms_of_other_tenants_neither_drop_nor_delay_an_alert() {
+    let now = Instant::now();
+    let mut queue = Queue::new(QueueLimits { alerts: 70, ..LIMITS });
+    for (time_ms, tenant) in (0..).zip(["a", "b", "c", "quiet", "x", "y", "z"]) {
+        for number in 0..if tenant == "quiet" { 3 } else { 200 } {
+            let mut waiting = alert(&format!("{tenant}{number}"), time_ms, now);
+            Arc::get_mut(&mut waiting.message).unwrap().tenant = tenant.into();
+            queue.push(waiting);
+        }
+    }
+    let report = queue.report();
+    assert_eq!((queue.len(), report.tenants["quiet"].refusals, report.tenants["z"].used), (70, 0, 10), "{report:?}");
+    assert_eq!(["quiet", "z"].map(|tenant| queue.is_crowded_by(tenant)), [false, true]);
+    let first = taken(&mut queue, now, 21);
+    assert_eq!(first.iter().filter(|(name, _)| name.starts_with("quiet")).count(), 3, "{first:?}");
+}

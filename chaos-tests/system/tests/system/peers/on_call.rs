@@ -94,6 +94,19 @@ async fn a_tenant_sees_and_silences_only_its_own_alerts() {
     assert_eq!(add("default", &about_b).await.0, 200);
     assert_eq!(silenced(http).await, [(2, 2), (0, 0), (0, 0)]);
 
+    // In other tenants such a label gets another name. An earlier silence covers the alert, and `b` can still silence.
+    assert_eq!(add("a", &json!({"alertname": "Quota"})).await.0, 200);
+    fire(http, "a", "Quota", json!({"tenant": "b"})).await;
+    let quota = sent(http, "a", "Quota").await;
+    assert_eq!(add("b", &json!({"alertname": "Quota"})).await.0, 200);
+    assert_eq!(silenced(http).await, [(2, 2), (1, 1), (0, 1)]);
+    for labels in [quota, json!({"tenant": "b"})] {
+        let (status, made) = add("a", &labels).await;
+        let all = get(http, "a", "alerting").await;
+        let covers = items(&all["alerts"]).iter().any(|alert| items(&alert["silenced_by"]).contains(&made["id"]));
+        assert!(status == 200 && covers, "{made} {all}");
+    }
+
     alertmanager.kill().unwrap();
     assert_eq!(add("a", &labels).await.0, 503);
     assert!(run("admin check").contains("cannot be reached: connection refused."));
