@@ -26,7 +26,7 @@ impl Services {
             ("seals", budget.seals_bytes(), Some(shares.seals)),
             ("scraping", self.scraper.memory_bytes(), Some(shares.scrape)),
             ("discovery", kubernetes_bytes(), None),
-            ("rules", budget.rules.held_bytes(), Some(shares.rules)),
+            ("rules", budget.rules.total(), Some(shares.rules)),
             ("span_metrics", sum(&|handle| handle.observed().generator.load().bytes), Some(shares.generator / 4 * 5)),
             ("block_lists", sum(&|handle| footer_bytes(&handle.view())), None),
         ];

@@ -219,7 +219,7 @@ impl Node for NodeService {
     async fn rules(&self, request: Request<RulesRequest>) -> Result<Response<RulesReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let groups = serde_json::to_vec(&self.services.ruler.own_states(&request.tenant));
+        let groups = self.services.ruler.own_states_json(&request.tenant);
         let groups = groups.map_err(|error| Status::internal(error.to_string()))?.into();
         Ok(Response::new(RulesReply { groups }))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use trine_query::memory::QueryMemory;
-use trine_store::fair::Limit;
+use trine_store::fair::{Limit, Pool};
 use trine_store::tsdb::BlockCache;
 
 use super::write_reserves::WriteReserves;
@@ -129,8 +129,8 @@ pub struct Budget {
     pub queries: QueryMemory,
     /// The account of the queries of rules, also of rules that other nodes evaluate.
     pub rule_queries: QueryMemory,
-    /// The account of the states of all rules on the node.
-    pub rules: QueryMemory,
+    /// The memory of the states of all rules on the node.
+    pub rules: Pool,
     /// The cache of all blocks on the node.
     pub block_cache: Arc<BlockCache>,
     pub(crate) write_reserves: WriteReserves,
@@ -186,7 +186,7 @@ impl Budget {
             shares,
             queries: QueryMemory::shared(queries, shares.query / QUERY_PART),
             rule_queries: QueryMemory::for_rules(rule_queries, shares.rule_queries / QUERY_PART),
-            rules: QueryMemory::shared(Limit { capacity: shares.rules, reserve: shares.rules_reserve }, shares.rules),
+            rules: Pool::new(Limit { capacity: shares.rules, reserve: shares.rules_reserve }),
             block_cache: Arc::new(BlockCache::new(shares.block_cache as usize)),
             write_reserves: WriteReserves::new(shares.inflight),
             inflight: Arc::new(Semaphore::new(permits)),

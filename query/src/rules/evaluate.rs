@@ -242,17 +242,7 @@ impl PlannedGroup {
         around: &Surroundings,
     ) -> Result<(Vec<Sample>, Alerts), Failure> {
         panics::provoke("rule", rule.expr.as_bytes());
-        let scatter: Arc<dyn Scatter> = around.overlay.clone();
-        let found = {
-            let ctx = around.query();
-            let mut asking = pin!(expression::evaluate(self.language, &scatter, &ctx, &rule.expr, time_ms));
-            // A query that waits for a shard would not notice that another tenant needs its memory.
-            poll_fn(|context| match asking.as_mut().poll(context) {
-                Poll::Pending => ctx.memory.poll_yield(context).map(|()| Err(Error::Memory(ctx.memory.refusal()))),
-                ready => ready,
-            })
-            .await?
-        };
+        let found = self.elements(rule, time_ms, around).await?;
         match &rule.kind {
             Kind::Record(name) => {
                 Ok((in_bulk(found.len(), || self.recorded(name, rule, found, time_ms))?, Alerts::new()))
@@ -268,6 +258,26 @@ impl PlannedGroup {
                 })
             }
         }
+    }
+
+    /// The result of a rule's expression.
+    async fn elements(&self, rule: &Rule, time_ms: i64, around: &Surroundings) -> Result<Vec<Element>, Error> {
+        let scatter: Arc<dyn Scatter> = around.overlay.clone();
+        let (language, expr) = (self.language, rule.expr.clone());
+        let ctx = around.query();
+        let asking: BoxFuture<'static, Result<Vec<Element>, Error>> =
+            Box::pin(async move { expression::evaluate(language, &scatter, &ctx, &expr, time_ms).await });
+        let memory = &around.ctx.memory;
+        if !memory.is_for_rules() {
+            return asking.await;
+        }
+        let mut asking = pin!(crate::aside::run(asking));
+        // A query that waits for a shard would not notice that another tenant needs its memory.
+        poll_fn(|context| match asking.as_mut().poll(context) {
+            Poll::Pending => memory.poll_yield(context).map(|()| Err(Error::Memory(memory.refusal()))),
+            ready => ready,
+        })
+        .await
     }
 
     fn recorded(&self, name: &str, rule: &Rule, found: Vec<Element>, time_ms: i64) -> Result<Vec<Sample>, Failure> {

@@ -1,3 +1,4 @@
 //! No tenant, client or slow node can stop the work of the others.
+mod rules;
 mod series;
 mod slots;
