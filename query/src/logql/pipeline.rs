@@ -194,6 +194,12 @@ impl Pipeline {
         })
     }
 
+    /// The work for a line, in bytes that pass a usual pipeline of up to four stages.
+    #[inline]
+    pub(super) fn work_bytes(&self, line_bytes: usize) -> usize {
+        line_bytes * self.steps.len().div_ceil(4).max(1)
+    }
+
     pub(super) fn changes_lines(&self) -> bool {
         self.steps.iter().any(Step::changes_line)
     }

@@ -35,7 +35,7 @@ pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask, s
             if known.0 != at {
                 let metadata_bytes = metadata.begin_entry(chunk, position, &mut labels)?;
                 let mut line = Cow::Borrowed(excerpts.write(position, &mut excerpt));
-                pace.line(line.len() + metadata_bytes as usize)?;
+                pace.line(filter.work_bytes(line.len() + metadata_bytes as usize))?;
                 *known = (at, filter.process(&mut line, &mut labels, 0)?);
             }
             if known.1 {

@@ -110,7 +110,7 @@ impl Search<'_> {
                 metadata.begin_entry(chunk, position, &mut labels)?;
                 let row = chunk.row(position)?;
                 let mut line = text_of(row.body()?);
-                pace.line(line.len())?;
+                pace.line(pipeline.work_bytes(line.len()))?;
                 if pipeline.process(&mut line, &mut labels, row.time_ns())? {
                     parts.push(slot, row)?;
                 }

@@ -154,7 +154,7 @@ impl Search {
             labels.begin_entry();
             lane.cost.structured_metadata_bytes += push_all(row, labels)?;
             let mut line = text_of(row.body()?);
-            pace.line(line.len())?;
+            pace.line(self.selector.pipeline.work_bytes(line.len()))?;
             if self.selector.pipeline.process(&mut line, labels, row.time_ns())? {
                 lane.cost.post_filter_lines += 1;
                 let order = *orders[number as usize].get_or_insert_with(|| stream_order(stream));

@@ -86,7 +86,7 @@ fn evaluate(
             labels.begin_entry();
             push_all(row, labels)?;
             let mut line = text_of(row.body()?);
-            pace.line(line.len())?;
+            pace.line(selector.pipeline.work_bytes(line.len()))?;
             if selector.pipeline.process(&mut line, labels, row.time_ns())? {
                 let left = labels.changed_stream().unwrap_or_else(|| stream.clone());
                 framer.push(left, labels.to_entry(row.time_ns(), &line));

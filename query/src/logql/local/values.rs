@@ -92,7 +92,7 @@ impl Search {
                     Some(row) => (text_of(row.body()?), row.time_ns()),
                     None => ("".into(), 0),
                 };
-                pace.line(line.len() + metadata_bytes as usize)?;
+                pace.line(pipeline.work_bytes(line.len() + metadata_bytes as usize))?;
                 if pipeline.process(&mut line, &mut labels, time_ns)? {
                     found.insert(labels.first_of(&self.ask.labels))?;
                 }

@@ -173,7 +173,7 @@ impl<'a, 'c> Tallying<'a, 'c> {
             }
             _ => (Cow::Borrowed(""), 0),
         };
-        self.pace.line(line.len() + metadata_bytes as usize)?;
+        self.pace.line(self.sampling.selector.pipeline.work_bytes(line.len() + metadata_bytes as usize))?;
         let Some(value) = self.sampler.sample(self.sampling, line, time_ns)? else { return Ok(None) };
         let key = self.sampler.series(self.sampling)?;
         let series = match self.numbers.entry_ref(key) {
