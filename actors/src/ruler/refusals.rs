@@ -84,7 +84,9 @@ pub(super) fn show_failure(error: &dyn std::error::Error, state: &mut GroupState
 fn beyond(tenant: &str, over: &OverLimit) -> String {
     let limit = over.limit;
     let (cause, remedy) = match &over.metric {
-        _ if over.is_of_memory => ("the memory for series is full".to_owned(), "node.memory_bytes"),
+        _ if over.is_of_memory => {
+            ("the pool of series has no memory left for the tenant".to_owned(), "node.memory_bytes")
+        }
         Some(metric) => (
             format!("metric {metric} has its limit of {limit} series (err-mimir-max-series-per-metric)"),
             "metrics.max_global_series_per_metric",

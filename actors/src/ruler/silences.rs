@@ -139,7 +139,9 @@ impl Scope<'_> {
     }
 
     async fn read(&self, firing: &[Labels]) -> Result<(Vec<SentAlert>, Vec<Silence>), AskError> {
-        let held = if firing.is_empty() { Vec::new() } else { self.client.alerts(&[]).await? };
+        // The storm of another tenant would not fit into the answer.
+        let own = Vec::from_iter(self.is_named.then(|| self.guard()));
+        let held = if firing.is_empty() { Vec::new() } else { self.client.alerts(&own).await? };
         let held: HashMap<_, _> = held.into_iter().map(|alert| (alert.labels, alert.status)).collect();
         let sent = |labels: &Labels| {
             let status = held.get(&self.sent_labels(labels)?)?.clone();

@@ -75,7 +75,7 @@ async fn an_alert_storm_fails_only_the_rules_of_its_tenant() {
     let before = failed(&until_errors(http, "busy", RULES, |errors| failed(errors) > 0).await);
 
     write_pods(http, "quiet").await;
-    store("quiet", "Down".to_owned(), "0s", 60_000).await;
+    store("quiet", "Down".to_owned(), "0s", 120_000).await;
     assert_eq!(until_errors(http, "quiet", 1, |_| true).await, [""]);
     until_sent(&alertmanager).await;
     until_errors(http, "busy", RULES, |errors| failed(errors) > before).await;
