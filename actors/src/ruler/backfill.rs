@@ -3,9 +3,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::{info, warn};
+use trine_query::aside;
 use trine_query::promql::{self, LOOKBACK_MS_DEFAULT, RangeQuery, Value, format_duration_ms};
 use trine_query::rules::group::{Kind, Language, ReadOptions, Rule, read_file};
-use trine_query::rules::past::{PastGroup, Purpose, Recorded, Steps};
+use trine_query::rules::past::{Past, PastGroup, Purpose, Recorded, Steps};
 use trine_query::scatter::Scatter;
 use trine_store::go_string::quote;
 use trine_store::index::Matcher;
@@ -136,7 +137,7 @@ impl Ruler {
         let selector: Vec<String> =
             matchers.iter().map(|m| format!("{}={}", quote(&m.name), quote(&m.value))).collect();
         let query = format!("count(last_over_time({{{}}}[{}ms]))", selector.join(","), steps.step_ms);
-        let around = self.surroundings(tenant, &self.wanted.load().around, Duration::from_secs(120));
+        let around = self.past_surroundings(tenant);
         let scatter: Arc<dyn Scatter> = around.overlay.clone();
         let mut out: Vec<(i64, i64)> = Vec::new();
         let mut first_ms = steps.first_ms;
@@ -172,7 +173,9 @@ impl Ruler {
         loop {
             if let Some((id, backfill)) = self.next_backfill() {
                 info!(id, tenant = backfill.tenant, "evaluating recording rules over a past time");
-                let end = trine_query::panics::contain_async(self.backfill(&id, &backfill)).await;
+                let (ruler, own_id) = (self.clone(), id.clone());
+                let work = aside::run(Box::pin(async move { ruler.backfill(&own_id, &backfill).await }));
+                let end = trine_query::panics::contain_async(work).await;
                 let end = end
                     .inspect_err(|_| job.count_panic())
                     .unwrap_or_else(|panicked| Some((0, vec![panicked.to_string()])));
@@ -252,13 +255,21 @@ impl Ruler {
             }
         }
         let places: Vec<(usize, usize)> = recording(&groups).map(|(group, rule, ..)| (group, rule)).collect();
-        let _place = self.past_places.acquire().await.ok()?;
-        let mut past = self.past(&tenant, groups.clone(), Purpose::Backfill, (start_ms, end_ms));
+        let mut own_place = self.past_place(&tenant);
+        let around = self.past_surroundings(&tenant);
+        let mut past = Past::new(
+            groups.clone(),
+            Arc::new(self.scatter.clone()),
+            None,
+            around,
+            Purpose::Backfill,
+            (start_ms, end_ms),
+        );
         let (mut samples, mut problems) = (0, Vec::new());
         // Another one for each try, because a new leader deletes and writes the same results again.
         let origin = rand::random();
         while self.goes_on(id).await {
-            let recorded = match advance(&mut past).await {
+            let recorded = match advance(&mut past, &mut own_place).await {
                 Ok(Some(recorded)) => recorded,
                 Ok(None) => {
                     let report = past.report(start_ms);

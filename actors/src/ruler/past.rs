@@ -2,20 +2,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
-use trine_query::rules::evaluate::PlannedGroup;
+use trine_query::rules::evaluate::{PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language};
 use trine_query::rules::past::report::Report;
-use trine_query::rules::past::{Past, PastGroup, Purpose, Recorded};
+use trine_query::rules::past::{Client, Past, PastGroup, Purpose, Recorded};
+use trine_store::fair::{self, Claim, Limit};
 
 use super::Ruler;
 use super::key::{GroupKey, Source};
 use super::times::Times;
 
-/// Backtests and backfills that a node evaluates at a time.
-pub(super) const AT_ONCE: usize = 2;
-/// Time for which a missing shard is awaited.
+/// Backtests and backfills that a node evaluates at a time. The reserve can be large, because their memory and CPU time come from
+/// the pools of queries.
+pub(super) const PLACES: Limit = Limit { capacity: 2, reserve: 14 };
+/// Time for which a missing shard or a place is awaited.
 const SHARD_PATIENCE: Duration = Duration::from_secs(30);
 /// Pause between two tries meanwhile.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -24,7 +25,9 @@ const QUERY_PATIENCE: Duration = Duration::from_secs(300);
 
 /// Refusal of a backtest, because this node evaluates enough of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node evaluates {AT_ONCE} backtests or backfills already; repeat the request later")]
+#[error(
+    "the tenant has no free place for previews, backtests and backfills on this node; repeat the request after one has ended"
+)]
 pub struct TooMany;
 
 /// Rules to evaluate over a past time.
@@ -42,13 +45,48 @@ pub struct PastRules {
 pub struct Backtest {
     past: Past,
     start_ms: i64,
-    _place: OwnedSemaphorePermit,
+    place: Place,
+}
+
+/// A place in the pool of previews. Its holder yields between two stretches, and goes on later.
+pub(super) struct Place {
+    claim: Claim,
+    is_held: bool,
+}
+
+impl Place {
+    /// Takes or keeps the place.
+    fn hold(&mut self) -> Result<(), TooMany> {
+        if self.claim.must_yield() {
+            self.claim.give(1);
+            self.claim.resume();
+            self.is_held = false;
+        }
+        self.is_held = self.is_held || self.claim.take(1).is_ok();
+        if self.is_held { Ok(()) } else { Err(TooMany) }
+    }
+
+    async fn wait(&mut self) -> Result<(), TooMany> {
+        if self.hold().is_ok() {
+            return Ok(());
+        }
+        let began = Instant::now();
+        while self.hold().is_err() && began.elapsed() < SHARD_PATIENCE {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        self.claim.pool().count_wait(self.claim.tenant(), began.elapsed());
+        self.hold_or_refuse()
+    }
+
+    fn hold_or_refuse(&mut self) -> Result<(), TooMany> {
+        self.hold().inspect_err(|_| self.claim.pool().count_refusals(self.claim.tenant(), 1))
+    }
 }
 
 impl Backtest {
     /// Evaluates the next part. Returns the share that is done, from 0 to 1; `None` at the end.
     pub async fn advance(&mut self) -> trine_query::Result<Option<f64>> {
-        Ok(advance(&mut self.past).await?.map(|_| self.past.progress()))
+        Ok(advance(&mut self.past, &mut self.place).await?.map(|_| self.past.progress()))
     }
 
     pub fn report(self) -> Report {
@@ -57,7 +95,8 @@ impl Backtest {
 }
 
 /// Evaluates the next part, and waits for shards that have no leader for a moment.
-pub(super) async fn advance(past: &mut Past) -> trine_query::Result<Option<Vec<Recorded>>> {
+pub(super) async fn advance(past: &mut Past, place: &mut Place) -> trine_query::Result<Option<Vec<Recorded>>> {
+    place.wait().await.map_err(|error| trine_query::Error::Overloaded { reason: error.to_string() })?;
     let began = Instant::now();
     loop {
         match past.advance().await {
@@ -70,9 +109,20 @@ pub(super) async fn advance(past: &mut Past) -> trine_query::Result<Option<Vec<R
 }
 
 impl Ruler {
+    /// The places of each tenant's previews, backtests and backfills.
+    pub(crate) fn previews_report(&self) -> fair::Report {
+        self.past_places.report()
+    }
+
+    /// A place that is not taken yet.
+    pub(super) fn past_place(&self, tenant: &Arc<str>) -> Place {
+        Place { claim: self.past_places.claim(tenant), is_held: false }
+    }
+
     /// Begins a backtest.
-    pub(crate) fn backtest(&self, rules: PastRules) -> Result<Backtest, TooMany> {
-        let place = self.past_places.clone().try_acquire_owned().map_err(|_| TooMany)?;
+    pub(crate) fn backtest(&self, rules: PastRules, client: Option<Client>) -> Result<Backtest, TooMany> {
+        let mut place = self.past_place(&rules.tenant);
+        place.hold_or_refuse()?;
         let PastRules { start_ms, end_ms, .. } = rules;
         // An alert that fires at the start has pended before.
         let kinds = rules.groups.iter().flat_map(|group| &group.rules).map(|rule| &rule.kind);
@@ -83,13 +133,24 @@ impl Ruler {
         let groups = self.past_groups(&rules);
         let interval_ms = groups.iter().map(|group| group.interval_ms).max().unwrap_or(0);
         let before_ms = kinds.map(pends_ms).max().unwrap_or(0).saturating_add(interval_ms);
-        let past = self.past(&rules.tenant, groups, Purpose::Backtest, (start_ms.saturating_sub(before_ms), end_ms));
-        Ok(Backtest { past, start_ms, _place: place })
+        let mut first_ms = start_ms.saturating_sub(before_ms);
+        let mut around = self.past_surroundings(&rules.tenant);
+        let mut guard = None;
+        if let Some(client) = client {
+            first_ms = first_ms.max(client.oldest_ms);
+            around = Surroundings { ctx: client.ctx, patience: client.timeout, ..around };
+            guard = Some(client.guard);
+        }
+        let past =
+            Past::new(groups, Arc::new(self.scatter.clone()), guard, around, Purpose::Backtest, (first_ms, end_ms));
+        Ok(Backtest { past, start_ms, place })
     }
 
-    pub(super) fn past(&self, tenant: &Arc<str>, groups: Vec<PastGroup>, purpose: Purpose, times: (i64, i64)) -> Past {
-        let around = self.surroundings(tenant, &self.wanted.load().around, QUERY_PATIENCE);
-        Past::new(groups, Arc::new(self.scatter.clone()), around, purpose, times)
+    /// Past times are ordinary queries. They have no claim to the slots and the memory of live rules.
+    pub(super) fn past_surroundings(&self, tenant: &Arc<str>) -> Surroundings {
+        let mut around = self.surroundings(tenant, &self.wanted.load().around, QUERY_PATIENCE);
+        around.ctx.memory = self.context.budget.queries.account_for(tenant);
+        around
     }
 
     /// The groups with their evaluation times. Those of a group of the same name that the cluster evaluates count, so that the
@@ -124,5 +185,22 @@ impl Ruler {
             }
         };
         rules.groups.iter().map(group).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_second_preview_of_a_tenant_pauses_for_the_first_of_another() {
+        let pool = fair::Pool::new(PLACES);
+        let mut places =
+            ["a", "a", "a", "b"].map(|tenant| Place { claim: pool.claim(&Arc::from(tenant)), is_held: false });
+        assert_eq!(places.each_mut().map(|place| place.hold().is_ok()), [true, true, false, true]);
+        assert_eq!(places.each_mut().map(|place| place.hold().is_ok()), [false, true, false, true]);
+        let [mut paused, _running, _refused, other] = places;
+        drop(other);
+        assert_eq!((paused.hold(), pool.total()), (Ok(()), 2));
     }
 }

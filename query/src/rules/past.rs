@@ -2,8 +2,11 @@
 //!
 //! A group whose rules read only results of rules before them is evaluated rule by rule, each with one range query for many
 //! times. Any other group is evaluated time by time, as live.
+//!
+//! All memory is charged to the account of one query. A stretch that does not fit is evaluated again in shorter ones.
 mod alerts;
 mod group;
+mod pace;
 mod query;
 mod recording;
 pub mod report;
@@ -12,27 +15,24 @@ mod steps;
 mod tests;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use crate::aside;
 use crate::error::{Error, Result};
-use crate::memory::{Account, Charge};
+use crate::memory::Charge;
 use crate::promql::{self, MatrixSeries};
-use crate::scatter::Scatter;
+use crate::scatter::{QueryContext, Scatter};
 
+use super::charge::{StateCharge, state_bytes};
 use super::evaluate::{GroupState, PlannedGroup, Surroundings, Which};
 use super::expression::{ALERT_SERIES, Reads};
 use super::group::{Kind, Language};
-use super::overlay::{Hidden, Overlay};
+use super::overlay::{FilterGuard, Hidden, Overlay};
 use group::Stretch;
-use report::{GroupReport, Report};
+use pace::Pace;
+use report::{Episode, GroupReport, Report};
 pub use steps::Steps;
 
-/// Times that are evaluated at once: at first, and at most.
-const STEPS_FIRST: i64 = 512;
-const STEPS_MAX: i64 = 10_000;
-/// Results of recording rules that should be in memory at a time.
-const SAMPLES_TARGET: usize = 2_000_000;
-/// Memory of one result.
-const SAMPLE_BYTES: u64 = 32;
 /// Times at which alerts fired or pended, of all rules.
 const EPISODES_MAX: usize = 200_000;
 
@@ -54,6 +54,16 @@ pub enum Purpose {
     Backfill,
 }
 
+/// The account and the limits of the request for a backtest.
+pub struct Client {
+    pub ctx: QueryContext,
+    /// Time that each query may take.
+    pub timeout: Duration,
+    /// No earlier time is evaluated, in Unix ms.
+    pub oldest_ms: i64,
+    pub guard: Arc<dyn FilterGuard>,
+}
+
 /// Groups that are evaluated over a time.
 pub struct Past {
     /// In the order of their evaluation.
@@ -64,12 +74,16 @@ pub struct Past {
     next_ms: i64,
     start_ms: i64,
     end_ms: i64,
-    steps: i64,
+    pace: Pace,
     /// Time for which results are read again by later evaluations.
     reach_ms: i64,
     /// Whether a rule reads the states of alerts.
     reads_alerts: bool,
     episodes: usize,
+    episodes_bytes: u64,
+    /// Memory that outlasts a stretch: states, episodes, and results that later evaluations read.
+    kept_bytes: u64,
+    /// Charge for `kept_bytes`, and for the results that the caller has got last.
     held: Charge,
 }
 
@@ -97,6 +111,7 @@ impl Past {
     pub fn new(
         groups: Vec<PastGroup>,
         behind: Arc<dyn Scatter>,
+        guard: Option<Arc<dyn FilterGuard>>,
         around: Surroundings,
         purpose: Purpose,
         (start_ms, end_ms): (i64, i64),
@@ -130,18 +145,21 @@ impl Past {
             Running { group, place, is_stepwise, state: GroupState::default(), report }
         });
         let held = around.ctx.memory.open();
+        // Past times must not take the memory of the rules that run now.
+        let state_memory = around.ctx.memory.clone();
         Self {
             groups: running.collect(),
-            // Past times must not take the memory of the rules that run now.
-            around: Surroundings { overlay: Arc::new(overlay), state_memory: Account::unbounded(), ..around },
+            around: Surroundings { overlay: Arc::new(overlay.guarded(guard)), state_memory, ..around },
             purpose,
             next_ms: start_ms,
             start_ms,
             end_ms,
-            steps: STEPS_FIRST,
+            pace: Pace::new(),
             reach_ms,
             reads_alerts,
             episodes: 0,
+            episodes_bytes: 0,
+            kept_bytes: 0,
             held,
         }
     }
@@ -159,7 +177,28 @@ impl Past {
             return Ok(None);
         }
         let interval_ms = self.groups.iter().map(|running| running.group.interval_ms).min().unwrap_or(i64::MAX);
-        let last_ms = self.end_ms.min(self.next_ms.saturating_add(interval_ms.saturating_mul(self.steps)) - 1);
+        loop {
+            let last_ms = self.end_ms.min(self.next_ms.saturating_add(interval_ms.saturating_mul(self.pace.steps)) - 1);
+            let error = match self.evaluate(last_ms).await {
+                Ok(done) => return self.commit(done, last_ms).map(Some),
+                Err(error) => error,
+            };
+            // A rule that reads its own past would find the results of the failed attempt.
+            self.around.overlay.roll_back();
+            // An account that had to yield works again only once it is empty.
+            self.held = self.around.ctx.memory.open();
+            let steps = (last_ms - self.next_ms) / interval_ms.max(1) + 1;
+            let is_shorter = matches!(error, Error::Memory(_)) && self.pace.shorten(steps);
+            if !is_shorter || error.is_passing() {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Evaluates each group up to `last_ms`. It changes only the overlay.
+    async fn evaluate(&mut self, last_ms: i64) -> Result<Vec<Option<Stretch>>> {
+        aside::leave(&self.around.query()).await?;
+        self.held.set(self.kept_bytes)?;
         let which = if self.purpose == Purpose::Backfill { Which::Recording } else { Which::All };
         let mut done: Vec<Option<Stretch>> = Vec::with_capacity(self.groups.len());
         for running in &self.groups {
@@ -175,14 +214,22 @@ impl Past {
             };
             done.push(Some(stretch));
         }
-        // Nothing may fail from here on but for good, because the stretch counts as evaluated.
-        let recorded = done.iter().flatten().flat_map(|stretch| &stretch.recorded).flat_map(|(_, series)| series);
-        let samples: usize = recorded.map(|series| series.points.len()).sum();
-        self.held.add(samples as u64 * SAMPLE_BYTES)?;
+        Ok(done)
+    }
+
+    /// Counts a stretch as evaluated, so no error of this step may pass.
+    fn commit(&mut self, done: Vec<Option<Stretch>>, last_ms: i64) -> Result<Vec<Recorded>> {
+        let stretches = || done.iter().flatten();
+        let points_bytes = stretches().map(|stretch| stretch.results_bytes).sum::<u64>()
+            + stretches().map(|stretch| stretch.found_bytes).max().unwrap_or(0);
         let mut out = Vec::new();
         for (running, stretch) in self.groups.iter_mut().zip(done) {
             let Some(stretch) = stretch else { continue };
             running.state = stretch.state;
+            // From now on, `kept_bytes` has the states.
+            running.state.rules.iter_mut().for_each(|rule| rule.charge = StateCharge::default());
+            self.held.absorb(stretch.held);
+            self.episodes_bytes += stretch.episodes.iter().flatten().map(Episode::bytes).sum::<u64>();
             self.episodes += running.report.add(stretch.episodes, stretch.failed);
             let recorded = stretch.recorded.into_iter();
             out.extend(recorded.map(|(rule, series)| Recorded { group: running.place, rule, series }));
@@ -193,11 +240,12 @@ impl Past {
             return Err(Error::Limit { message });
         }
         self.next_ms = last_ms + 1;
-        let left = self.around.overlay.forget_before(self.next_ms.saturating_sub(self.reach_ms));
-        self.held.sub(self.held.bytes().saturating_sub(left as u64 * SAMPLE_BYTES));
-        let wanted = (self.steps as i128 * SAMPLES_TARGET as i128 / samples.max(1) as i128).max(1);
-        self.steps = wanted.min(i128::from(self.steps * 4)).min(i128::from(STEPS_MAX)) as i64;
-        Ok(Some(out))
+        self.around.overlay.forget_before(self.next_ms.saturating_sub(self.reach_ms));
+        let states = self.groups.iter().flat_map(|running| &running.state.rules);
+        let states_bytes: u64 = states.map(|rule| state_bytes(&rule.alerts, &rule.written)).sum();
+        self.kept_bytes = self.around.overlay.commit() + states_bytes + self.episodes_bytes;
+        self.pace.passed(points_bytes, self.around.ctx.memory.bytes_max().saturating_sub(self.kept_bytes));
+        Ok(out)
     }
 
     /// What became of the rules, in the order in which the groups were given. Alerts that ended before `from_ms` are left out.
@@ -234,29 +282,28 @@ fn reach_ms(language: Language, expr: &str) -> i64 {
 /// Positions of the groups, each behind those whose results it reads, and for each group whether one before it reads its
 /// results nevertheless, because the groups read each other's.
 fn order(groups: &[PastGroup]) -> (Vec<usize>, Vec<bool>) {
+    let of_group = |PastGroup { planned, .. }: &PastGroup| -> Vec<Reads> {
+        planned.group.rules.iter().map(|rule| Reads::of(planned.language, &rule.expr)).collect()
+    };
+    let all: Vec<Vec<Reads>> = groups.iter().map(of_group).collect();
     let reads = |reader: usize, writer: usize| {
-        let reader = &groups[reader].planned;
-        let reads = reader.group.rules.iter().map(|rule| Reads::of(reader.language, &rule.expr));
         let writes = &groups[writer].planned.group.rules;
-        reader_reads_any(reads, writes)
+        reader != writer && all[reader].iter().any(|reads| writes.iter().any(|rule| reads.results_of(rule)))
     };
     let count = groups.len();
-    let read_by: Vec<Vec<usize>> = (0..count)
-        .map(|writer| (0..count).filter(|reader| *reader != writer && reads(*reader, writer)).collect())
-        .collect();
+    let mut awaited: Vec<usize> =
+        (0..count).map(|reader| (0..count).filter(|writer| reads(reader, *writer)).count()).collect();
     let mut order: Vec<usize> = Vec::with_capacity(count);
+    let mut is_ahead = vec![false; count];
     let mut left: Vec<usize> = (0..count).collect();
     while !left.is_empty() {
-        let waits = |place: &usize| left.iter().any(|writer| read_by[*writer].contains(place));
-        let next = left.iter().position(|place| !waits(place)).unwrap_or(0);
-        order.push(left.remove(next));
+        let position = left.iter().position(|place| awaited[*place] == 0).unwrap_or(0);
+        let next = left.remove(position);
+        for &other in &left {
+            awaited[other] -= usize::from(reads(other, next));
+            is_ahead[other] |= awaited[next] > 0 && reads(next, other);
+        }
+        order.push(next);
     }
-    let position = |place: usize| order.iter().position(|other| *other == place);
-    let is_ahead = (0..count).map(|writer| read_by[writer].iter().any(|reader| position(*reader) < position(writer)));
-    let is_ahead = is_ahead.collect();
     (order, is_ahead)
-}
-
-fn reader_reads_any(mut reads: impl Iterator<Item = Reads>, writes: &[super::group::Rule]) -> bool {
-    reads.any(|reads| writes.iter().any(|rule| reads.results_of(rule)))
 }

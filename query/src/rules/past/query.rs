@@ -5,8 +5,10 @@ use std::sync::Arc;
 use trine_store::model::Labels;
 
 use super::Steps;
+use crate::aside;
 use crate::error::{Error, Result};
 use crate::fragment::filter::may_have_filter;
+use crate::memory::{Charge, labels_bytes};
 use crate::promql::MatrixSeries;
 use crate::rules::evaluate::Surroundings;
 use crate::rules::expression;
@@ -31,12 +33,14 @@ impl Failed {
     }
 }
 
-/// Evaluates an expression at all times. An error that passes ends the evaluation.
+/// Evaluates an expression at all times. `held` grows by the result. An error that passes ends the evaluation, and so does
+/// a lack of memory.
 pub(super) async fn evaluate(
     language: Language,
     around: &Surroundings,
     expr: &str,
     steps: Steps,
+    held: &mut Charge,
 ) -> Result<(Vec<MatrixSeries>, Failed)> {
     let scatter: Arc<dyn Scatter> = around.overlay.clone();
     let mut failed = Failed::default();
@@ -49,9 +53,14 @@ pub(super) async fn evaluate(
             left.extend([second, first]);
             continue;
         }
-        match expression::evaluate_at(language, &scatter, &around.query(), expr, next).await {
-            Ok(series) => parts.push(series),
-            Err(error) if error.is_passing() => return Err(error),
+        let ctx = around.query();
+        aside::leave(&ctx).await?;
+        match expression::evaluate_at(language, &scatter, &ctx, expr, next).await {
+            Ok(series) => {
+                held.add(points_bytes(&series) + series_bytes(&series))?;
+                parts.push(series);
+            }
+            Err(error) if error.is_passing() || matches!(error, Error::Memory(_)) => return Err(error),
             Err(error @ (Error::Parse { .. } | Error::Unsupported { .. })) => {
                 failed.add(next.times(), || error.to_string())
             }
@@ -62,6 +71,20 @@ pub(super) async fn evaluate(
         }
     }
     Ok((joined(parts), failed))
+}
+
+/// Memory of the points of some series. It grows with the length of a stretch.
+pub(super) fn points_bytes(all: &[MatrixSeries]) -> u64 {
+    let of_series = |series: &MatrixSeries| {
+        let histograms: u64 = series.histograms.iter().map(|(_, histogram)| histogram.bytes()).sum();
+        (series.points.capacity() * size_of::<(i64, f64)>()) as u64 + histograms
+    };
+    all.iter().map(of_series).sum()
+}
+
+/// Memory of the series without their points.
+pub(super) fn series_bytes(all: &[MatrixSeries]) -> u64 {
+    size_of_val(all) as u64 + all.iter().map(|series| labels_bytes(&series.labels)).sum::<u64>()
 }
 
 /// Series of several stretches of time, which follow one another.

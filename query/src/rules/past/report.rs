@@ -4,6 +4,7 @@ use trine_store::model::Labels;
 use utoipa::ToSchema;
 
 use super::query::Failed;
+use crate::memory::text_bytes;
 use crate::rules::alerts::{ActiveAlert, Alerts};
 use crate::rules::evaluate::{GroupState, PlannedGroup};
 use crate::rules::group::Kind;
@@ -50,7 +51,20 @@ pub struct Episode {
     pub ended_ms: Option<i64>,
 }
 
+impl Report {
+    /// Estimated memory of its episodes.
+    pub fn bytes(&self) -> u64 {
+        self.groups.iter().flat_map(|group| &group.rules).flat_map(|rule| &rule.episodes).map(Episode::bytes).sum()
+    }
+}
+
 impl Episode {
+    /// Estimated memory.
+    pub(super) fn bytes(&self) -> u64 {
+        size_of::<Self>() as u64
+            + self.labels.iter().map(|(name, value)| text_bytes(name) + text_bytes(value)).sum::<u64>()
+    }
+
     fn of(labels: &Labels, alert: &ActiveAlert, ended_ms: Option<i64>) -> Self {
         Self {
             labels: labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),

@@ -27,13 +27,6 @@ impl Steps {
         (0..self.count() as i64).map(move |step| first_ms + step * step_ms)
     }
 
-    /// The step of a time, if it is one of the times.
-    pub(super) fn position(&self, time_ms: i64) -> Option<usize> {
-        let since_ms = time_ms - self.first_ms;
-        let is_one = time_ms <= self.last_ms && since_ms >= 0 && since_ms % self.step_ms == 0;
-        is_one.then_some((since_ms / self.step_ms) as usize)
-    }
-
     /// The same steps at other times.
     pub fn earlier(&self, by_ms: i64) -> Self {
         Self { first_ms: self.first_ms - by_ms, last_ms: self.last_ms - by_ms, step_ms: self.step_ms }
@@ -58,7 +51,6 @@ mod tests {
     fn times_are_whole_steps_away_from_the_given_one() {
         let steps = Steps::between(1_000_007, 10, 100, 140).unwrap();
         assert_eq!(steps.times().collect::<Vec<_>>(), [107, 117, 127, 137]);
-        assert_eq!((steps.position(117), steps.position(118), steps.position(147)), (Some(1), None, None));
         let (first, second) = steps.halves().unwrap();
         assert_eq!((first.last_ms, second.first_ms, first.count(), second.count()), (117, 127, 2, 2));
         assert_eq!(Steps::between(7, 10, 108, 116), None);

@@ -1,18 +1,16 @@
 //! Compares evaluations of many times at once with live ones, time by time.
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use trine_store::model::Labels;
 
-use super::report::Episode;
 use super::*;
-use crate::memory::Account;
+use crate::memory::{Account, QueryMemory};
 use crate::rules::Sample;
 use crate::rules::evaluate::{Evaluation, SAME_LABELS};
 use crate::rules::group::{ReadOptions, read_file};
-use crate::scatter::QueryContext;
 
 const MINUTE: i64 = 60_000;
 
@@ -152,10 +150,10 @@ fn shown(report: &Report, groups: &[PastGroup]) -> Written {
 }
 
 async fn past(groups: &[PastGroup], behind: Arc<dyn Scatter>, end_ms: i64, steps: i64) -> (Written, Report) {
-    let mut past = Past::new(groups.to_vec(), behind, around(), Purpose::Backtest, (0, end_ms));
+    let mut past = Past::new(groups.to_vec(), behind, None, around(), Purpose::Backtest, (0, end_ms));
     let mut recorded = Written::new();
     loop {
-        past.steps = steps;
+        past.pace.steps = steps;
         let Some(found) = past.advance().await.unwrap() else { break };
         for Recorded { series, .. } in found {
             for MatrixSeries { labels, points, .. } in series {
@@ -210,7 +208,41 @@ async fn stored_results_of_the_same_rules_do_not_count() {
 
 #[tokio::test]
 async fn a_month_without_groups_is_one_stretch() {
-    let mut past = Past::new(Vec::new(), stored(1, 2), around(), Purpose::Backtest, (0, 30 * 1_440 * MINUTE));
+    let mut past = Past::new(Vec::new(), stored(1, 2), None, around(), Purpose::Backtest, (0, 30 * 1_440 * MINUTE));
     assert_eq!(past.advance().await.unwrap().map(|recorded| recorded.len()), Some(0));
     assert!(past.advance().await.unwrap().is_none());
+}
+
+/// Returns the outcome within some memory, and the number of stretches.
+async fn within(bytes_max: u64, behind: Arc<dyn Scatter>, end_ms: i64) -> Result<(Report, usize)> {
+    let text = "groups: [{name: own, rules: [{record: count, expr: '(count or vector(0)) + 1'}]},
+        {name: g, rules: [{alert: Count, expr: count == 900}, {alert: All, expr: 'last_over_time(up[1d])', for: 5m}]}]";
+    let memory = QueryMemory::new(bytes_max, bytes_max);
+    let mut around = around();
+    around.ctx.memory = memory.account();
+    let mut past = Past::new(groups(text), behind, None, around, Purpose::Backtest, (0, end_ms));
+    let mut stretches = 0;
+    while past.advance().await?.is_some() {
+        stretches += 1;
+    }
+    let report = past.report(0);
+    assert_eq!(memory.held_bytes(), 0);
+    Ok((report, stretches))
+}
+
+#[tokio::test]
+async fn less_memory_gives_the_same_report_in_more_stretches() {
+    // The pods come after the first stretch, so the second one is too long for them.
+    let pods = Overlay::alone();
+    let labels = |pod: i32| Labels::from_pairs([("__name__", "up"), ("pod", &*pod.to_string())]).unwrap();
+    pods.add((0..800).map(|pod| Sample::float(labels(pod), 40 * MINUTE, 1.0)));
+    let pods: Arc<dyn Scatter> = Arc::new(pods);
+    let (whole, few) = within(u64::MAX, pods.clone(), 1_000 * MINUTE).await.unwrap();
+    let (report, many) = within(5 << 20, pods.clone(), 1_000 * MINUTE).await.unwrap();
+    let counts: Vec<_> = report.groups[1].rules.iter().map(|rule| (rule.episodes.len(), rule.error.clone())).collect();
+    assert_eq!(counts, [(1, None), (800, None)]);
+    assert_eq!(report, whole);
+    assert!(many > 2 * few, "{many} and {few} stretches");
+    let refused = within(100 << 10, pods, 1_000 * MINUTE).await;
+    assert!(matches!(refused, Err(Error::Memory(_))), "{refused:?}");
 }
