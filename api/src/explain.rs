@@ -11,7 +11,7 @@ use trine_protocol::explain::{Explanation, PATH, Signal};
 use trine_query::explain::{self, Guard, Range, Request, Subject, Times};
 use trine_query::fragment::Language;
 use trine_query::scatter::{Completeness, QueryContext};
-use trine_query::{Error, logql};
+use trine_query::{Error, aside, logql};
 
 use crate::decode::time::{bad_parameter, prom_time_ms};
 use crate::error::{ApiError, Family};
@@ -83,6 +83,8 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
         _ => (Subject::Service(text.to_owned()), None),
     };
     let (scatter, ctx, limits) = (call.scatter(), &call.context(Some(TIMEOUT_MS)), inner_queries::limits(call.into())?);
+    // The probes compare and rank much more than they fetch.
+    aside::leave(ctx).await?;
     let guard = &Limits { call, ctx, oldest_line_ns: limits.oldest_line_ns, dropped: Mutex::default() };
     let request = Request {
         subject,

@@ -12,7 +12,7 @@ pub(crate) mod read;
 mod refused;
 mod render;
 pub(crate) mod replica;
-mod rules;
+pub(crate) mod rules;
 pub(crate) mod search;
 pub(crate) mod series;
 mod status;

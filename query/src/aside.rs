@@ -40,11 +40,8 @@ struct Request<T> {
     weight: Weight,
 }
 
-/// Awaits a request. Within another [`run`], the outer one moves both.
+/// Awaits a request, and passes its panic on.
 pub async fn run<T: Send + 'static>(work: BoxFuture<'static, T>) -> T {
-    if POLLED.with_borrow(Option::is_some) {
-        return work.await;
-    }
     let mut request = Request { work: Some(work), outcome: None, weight: Weight::default() };
     poll_fn(|context| {
         request.poll(context);
@@ -91,6 +88,8 @@ async fn add(ctx: Option<&QueryContext>, bytes: u64) {
         weight.bytes = weight.bytes.saturating_add(bytes);
         let is_large = weight.bytes > INLINE_BYTES_MAX;
         if is_large && ctx.is_some() {
+            // A poll that has begun without a turn must end, so that the next one gets it.
+            weight.has_moved &= weight.ctx.is_some();
             weight.ctx = ctx.cloned();
         }
         is_large && !weight.has_moved
@@ -109,9 +108,9 @@ async fn add(ctx: Option<&QueryContext>, bytes: u64) {
 impl<T> Request<T> {
     fn poll(&mut self, context: &mut Context<'_>) {
         let Some(work) = &mut self.work else { return };
-        POLLED.set(Some(std::mem::take(&mut self.weight)));
+        let outer = POLLED.replace(Some(std::mem::take(&mut self.weight)));
         let polled = catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context)));
-        self.weight = POLLED.take().unwrap_or_default();
+        self.weight = POLLED.replace(outer).unwrap_or_default();
         self.outcome = match polled {
             Ok(Poll::Pending) => return,
             Ok(Poll::Ready(value)) => Some(Ok(value)),
@@ -122,15 +121,16 @@ impl<T> Request<T> {
 }
 
 /// Polls a request on other threads until its end.
-async fn finish<T: Send + 'static>(mut request: Request<T>) -> std::thread::Result<T> {
-    request.weight.has_moved = true;
+async fn finish<T: Send + 'static>(request: Request<T>) -> std::thread::Result<T> {
     let mut ctx = request.weight.ctx.clone();
     let mut moved = Moved { request: Arc::new(Mutex::new(request)), has_ended: false };
     let woken = Arc::new(Woken(Notify::new()));
     loop {
         let (request, waker) = (moved.request.clone(), Waker::from(woken.clone()));
         let poll = move || -> Result<()> {
-            request.lock().unwrap_or_else(PoisonError::into_inner).poll(&mut Context::from_waker(&waker));
+            let mut request = request.lock().unwrap_or_else(PoisonError::into_inner);
+            request.weight.has_moved = true;
+            request.poll(&mut Context::from_waker(&waker));
             Ok(())
         };
         let had_turn = match &ctx {

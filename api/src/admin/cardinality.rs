@@ -8,7 +8,9 @@ use trine_protocol::admin::{
     AdminCardinality, AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality,
     AdminTenantCardinality,
 };
+use trine_query::aside;
 use trine_query::promql::{self, TenantCensus};
+use trine_query::scatter::QueryContext;
 use trine_store::index::Matcher;
 use utoipa_axum::routes;
 
@@ -16,6 +18,7 @@ use super::handler::{Answer, Known, Routes};
 use crate::error::ApiError;
 use crate::ingest::limits::largest_label;
 use crate::request::tenant::check_name;
+use crate::request::top;
 use crate::state::Api;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -62,7 +65,10 @@ async fn cardinality(Known(node): Known, Query(params): Query<CardinalityParams>
     };
     let mut tenants = Vec::with_capacity(names.len());
     for name in names {
-        tenants.push(tenant(&node.api, name.into(), limit).await?);
+        let name: Arc<str> = name.into();
+        let listed = node.api.list(&name, "promql", "cardinality");
+        let ctx = node.api.listed_context(Some(&listed), &name, None, false);
+        tenants.push(listed.run(aside::run(Box::pin(tenant(node.api.clone(), ctx, limit)))).await?);
     }
     tenants.sort_by(|a, b| b.series.cmp(&a.series).then_with(|| a.tenant.cmp(&b.tenant)));
     Ok(Json(AdminCardinality { tenants, tenants_left_out: left_out }))
@@ -79,14 +85,14 @@ async fn tenants(api: &Api) -> (Vec<String>, u64) {
     (rows.into_iter().take(TENANTS_MAX).map(|(_, name)| name).collect(), left_out)
 }
 
-async fn tenant(api: &Api, name: Arc<str>, limit: usize) -> Result<AdminTenantCardinality, ApiError> {
-    let (scatter, ctx) = (api.read().scatter(), api.query_context(&name, None, false));
+async fn tenant(api: Api, ctx: QueryContext, limit: usize) -> Result<AdminTenantCardinality, ApiError> {
+    let scatter = api.read().scatter();
     let (now_ms, end_ms) = (api.now_ms(), api.now_ms().saturating_add(api.config().future_ms_max));
     let census = promql::census(&scatter, &ctx, &[], (now_ms - 2 * HOUR_MS, end_ms), &[]).await?;
     let names = [NAME.to_owned()];
     let last = promql::census(&scatter, &ctx, &[], (now_ms - HOUR_MS, end_ms), &names).await?;
     let before = promql::census(&scatter, &ctx, &[], (now_ms - 2 * HOUR_MS, now_ms - HOUR_MS - 1), &names).await?;
-    let mut out = summary(&name, &census, limit);
+    let mut out = summary(&ctx.tenant, &census, limit);
     out.growth = difference(last.series, before.series);
     for (metric, series) in top(&census, NAME, limit) {
         let matcher = [Matcher::equal(NAME, &metric)];
@@ -123,10 +129,7 @@ fn series_of(census: &TenantCensus, metric: &str) -> u64 {
 /// The values of a label with the most series.
 fn top(census: &TenantCensus, label: &str, limit: usize) -> Vec<(String, u64)> {
     let values = census.labels.get(label).into_iter().flatten();
-    let mut rows: Vec<(String, u64)> = values.map(|(value, series)| (value.clone(), *series)).collect();
-    rows.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-    rows.truncate(limit);
-    rows
+    top::top(values.map(|(value, series)| (value.clone(), *series)), limit)
 }
 
 /// Makes the tables that need no further query.

@@ -122,12 +122,19 @@ fn preview_query(what: &LabelOfMetric) -> String {
 
 async fn preview(api: &Api, what: &LabelOfMetric) -> Result<DemotionOutcome, ApiError> {
     let (scatter, config) = (api.read().scatter(), api.config());
-    let ctx = api.query_context(&what.tenant.as_str().into(), None, false);
     let (query, time_ms) = (preview_query(what), api.now_ms());
+    let tenant: std::sync::Arc<str> = what.tenant.as_str().into();
+    let listed = api.list(&tenant, "promql", &query);
+    let ctx = api.listed_context(Some(&listed), &tenant, None, false);
     let query = InstantQuery { query, time_ms, lookback_ms: config.lookback_ms, limit: 0 };
-    let answer = promql::instant_within(&scatter, &ctx, &query, config.query_samples_max).await?;
+    let samples_max = config.query_samples_max;
+    let work = async move { promql::instant_within(&scatter, &ctx, &query, samples_max).await.map(outcome_of) };
+    listed.run(trine_query::aside::run(Box::pin(work))).await
+}
+
+fn outcome_of(answer: promql::Answer) -> DemotionOutcome {
     let mut outcome = DemotionOutcome { warnings: answer.warnings, ..DemotionOutcome::default() };
-    let Value::Vector(left) = answer.value else { return Ok(outcome) };
+    let Value::Vector(left) = answer.value else { return outcome };
     for series in &left {
         let sources = series.value as u64;
         outcome.series += sources;
@@ -135,7 +142,7 @@ async fn preview(api: &Api, what: &LabelOfMetric) -> Result<DemotionOutcome, Api
         outcome.shared += u64::from(sources > 1);
         outcome.sources_most = outcome.sources_most.max(sources);
     }
-    Ok(outcome)
+    outcome
 }
 
 /// Returns the reason to refuse the demotion without `force`, if there is one.

@@ -1,25 +1,39 @@
 //! `/admin/v1/rules/backtest` and `/trine/v1/backtest`: rules over a past time.
+mod limits;
+mod lines;
+
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
+use axum::Router;
+use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use axum::routing::post;
-use axum::{Extension, Router};
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
-use http::{HeaderMap, StatusCode};
+use http::{Extensions, HeaderMap, StatusCode};
+use trine_protocol::admin::OperationRequest;
+use trine_query::aside;
 use trine_query::go::yaml;
-use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
+use trine_query::rules::group::{Group, Kind, Language, ReadOptions, read_file};
+use trine_query::rules::past::Client;
 use utoipa_axum::routes;
 
+use self::lines::Lines;
 use super::handler::{Known, Refused, Routes};
 use crate::backend::BacktestEvent;
 use crate::credentials::Holder;
 use crate::error::{ApiError, Family};
+use crate::request::connection::Connection;
+use crate::request::inner_queries::InnerQueries;
+use crate::request::query_limits::{self, Asker};
 use crate::request::tenant::{TENANT_DEFAULT, check_name, tenant_of};
-use crate::request::{completeness, dropped, reply};
+use crate::request::{answer, completeness, dropped, reply};
 use crate::state::Api;
+use crate::state::running::Listed;
+
+/// Memory of parsed rules, in multiples of their text.
+const PARSED_FACTOR: u64 = 16;
+const TOO_OLD: &str = "the start lies before the tenant's logs.max_query_lookback";
 
 pub(super) fn routes() -> Routes {
     Routes::default().routes(routes!(backtest))
@@ -47,9 +61,9 @@ async fn own_backtest(
     State(api): State<Api>,
     Query(params): Query<BacktestParams>,
     headers: HeaderMap,
+    extensions: Extensions,
     body: Bytes,
 ) -> Result<Response, Refused> {
-    // All tenants share the node's two places for backtests.
     const RANGE_MS_MAX: i64 = 31 * 86_400_000;
     api.check_ready()?;
     if params.end_unix_ms.unwrap_or_else(|| api.now_ms()).saturating_sub(params.start_unix_ms) > RANGE_MS_MAX {
@@ -59,7 +73,8 @@ async fn own_backtest(
         .into());
     }
     let tenant = Some(tenant_of(&headers, api.config().require_tenant)?.to_string());
-    Ok(begin(&api, None, BacktestParams { tenant, ..params }, &body)?)
+    let request = Request { api, params: BacktestParams { tenant, ..params }, headers, body };
+    Ok(respond(request, None, extensions.get()).await?)
 }
 
 /// Language of the expressions in a rule file.
@@ -103,21 +118,42 @@ struct BacktestParams {
 async fn backtest(
     Known(node): Known,
     Query(params): Query<BacktestParams>,
-    holder: Option<Extension<Holder>>,
+    headers: HeaderMap,
+    extensions: Extensions,
     body: Bytes,
 ) -> Response {
-    begin(&node.api, holder.as_deref(), params, &body).unwrap_or_else(|error| error.respond(Family::Admin))
+    let request = Request { api: node.api, params, headers, body };
+    respond(request, extensions.get(), extensions.get()).await.unwrap_or_else(|error| error.respond(Family::Admin))
 }
 
-fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]) -> Result<Response, ApiError> {
-    let BacktestParams { tenant, language, start_unix_ms: start_ms, end_unix_ms } = params;
-    let tenant = tenant.unwrap_or_else(|| TENANT_DEFAULT.to_owned());
+/// A request for a backtest.
+struct Request {
+    api: Api,
+    params: BacktestParams,
+    headers: HeaderMap,
+    body: Bytes,
+}
+
+async fn respond(
+    request: Request,
+    holder: Option<&Holder>,
+    connection: Option<&Connection>,
+) -> Result<Response, ApiError> {
+    let tenant: Arc<str> = request.params.tenant.as_deref().unwrap_or(TENANT_DEFAULT).into();
     check_name(&tenant)?;
     if let Some(Holder { name, .. }) = holder.filter(|holder| !(holder.has("read") && holder.covers(&tenant))) {
         let reason = format!("a backtest shows data: the token {name:?} also needs the scope read for {tenant:?}");
         return Err(ApiError::Forbidden(reason));
     }
-    api.check_not_deleted(&tenant)?;
+    request.api.check_not_deleted(&tenant)?;
+    let listed = request.api.list(&tenant, "backtest", "");
+    let response = listed.run(aside::run(Box::pin(begin(request, tenant, listed.clone())))).await?;
+    answer::send(listed, connection.cloned(), response)
+}
+
+async fn begin(request: Request, tenant: Arc<str>, listed: Listed) -> Result<Response, ApiError> {
+    let Request { api, params, headers, body } = &request;
+    let BacktestParams { language, start_unix_ms: start_ms, end_unix_ms, .. } = *params;
     let end_ms = end_unix_ms.unwrap_or_else(|| api.now_ms());
     if start_ms < 0 || start_ms > end_ms {
         let reason = format!("start_unix_ms must be from 0 to the end, {end_ms}; got {start_ms}");
@@ -127,45 +163,47 @@ fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]
         RulesLanguage::Promql => Language::PromQl,
         RulesLanguage::Logql => Language::LogQl,
     };
+    let ctx = api.listed_context(Some(&listed), &tenant, None, true);
+    let held = ctx.memory.charge(PARSED_FACTOR * body.len() as u64).map_err(trine_query::Error::from)?;
+    // The parser cannot pause, so it must not hold a turn.
+    aside::weigh_without_turn(held.bytes()).await;
     let groups = groups(api, body, language)?;
-    let rules = groups.iter().flat_map(|group| &group.rules).map(|rule| (language, rule.name(), &*rule.expr));
-    let warning = dropped::of_rules(api, &tenant, rules, (start_ms, end_ms));
-    let events = api.rules().backtest(&tenant, (language, groups), (start_ms, end_ms))?;
-    let lines = while_progressing(events, api.config().query_timeout(None)).map(|event: BacktestEvent| {
-        let mut line = serde_json::to_vec(&event)?;
-        line.push(b'\n');
-        Ok::<_, serde_json::Error>(Bytes::from(line))
-    });
-    Ok(completeness::warned(
-        reply::with_type(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines)),
-        warning,
-    ))
+    let asker = Asker { api, tenant: &tenant, headers };
+    let oldest_ms = limits::check(asker, &ctx, language, &groups, (start_ms, end_ms)).await?;
+    let rules = || groups.iter().flat_map(|group| &group.rules);
+    listed.describe("backtest", &Vec::from_iter(rules().map(|rule| &*rule.expr)).join("; "));
+    let hidden = (start_ms < oldest_ms).then(|| format!("earlier times are left out: {TOO_OLD}"));
+    let named = rules().map(|rule| (language, rule.name(), &*rule.expr));
+    let warning = hidden.or_else(|| dropped::of_rules(api, &tenant, named, (start_ms, end_ms)));
+    let timeout_ms = if language == Language::LogQl { query_limits::bounds(asker)?.logs_timeout_ms } else { 0 };
+    let timeout = api.config().query_timeout((timeout_ms > 0).then(|| Duration::from_millis(timeout_ms)));
+    let guard = Arc::new(InnerQueries::new(api.read().scatter(), api, headers));
+    let client = Client { ctx, timeout, oldest_ms, guard };
+    let events = api.rules().backtest(client, (language, groups), (start_ms.max(oldest_ms).min(end_ms), end_ms))?;
+    let body = Lines { events, held }.into_body(listed, api.config().query_timeout(None));
+    Ok(completeness::warned(reply::with_type(StatusCode::OK, "application/x-ndjson", body), warning))
 }
 
-/// Ends a backtest whose next step takes as long as several queries may. It would ask a blocked disk again for hours.
-fn while_progressing(
-    events: BoxStream<'static, BacktestEvent>,
-    query_timeout: Duration,
-) -> BoxStream<'static, BacktestEvent> {
-    const QUERIES_PER_STEP: u32 = 8;
-    let timeout = query_timeout.saturating_mul(QUERIES_PER_STEP);
-    let next = move |events: Option<BoxStream<'static, BacktestEvent>>| async move {
-        let mut events = events?;
-        let Ok(event) = tokio::time::timeout(timeout, events.next()).await else {
-            let reason = format!(
-                "the backtest has made no progress for {} s; see `trine admin status`, or try fewer rules",
-                timeout.as_secs()
-            );
-            return Some((BacktestEvent::Error(reason), None));
-        };
-        Some((event?, Some(events)))
-    };
-    // The compression of answers polls a body again after its end.
-    stream::unfold(Some(events), next).fuse().boxed()
+/// Refuses a backfill that exceeds its tenant's limits for queries. The start of the operation names all other faults.
+pub(super) async fn check_backfill(api: &Api, request: &OperationRequest) -> Result<(), ApiError> {
+    let (Some(text), Some(start_ms)) = (&request.rules, request.start_unix_ms) else { return Ok(()) };
+    let language = if request.language.as_deref() == Some("logql") { Language::LogQl } else { Language::PromQl };
+    let tenant: Arc<str> = request.tenant.as_deref().unwrap_or(TENANT_DEFAULT).into();
+    aside::weigh_without_turn(PARSED_FACTOR * text.len() as u64).await;
+    let Ok(mut groups) = groups(api, text.as_bytes(), language) else { return Ok(()) };
+    check_name(&tenant)?;
+    groups.iter_mut().for_each(|group| group.rules.retain(|rule| matches!(rule.kind, Kind::Record(_))));
+    let times_ms = (start_ms, request.end_unix_ms.unwrap_or(i64::MAX).min(api.now_ms()));
+    let headers = HeaderMap::new();
+    let asker = Asker { api, tenant: &tenant, headers: &headers };
+    if start_ms < limits::check(asker, &api.query_context(&tenant, None, true), language, &groups, times_ms).await? {
+        return Err(ApiError::BadRequest(format!("{TOO_OLD}; choose a later start")));
+    }
+    Ok(())
 }
 
 /// Groups of a rule file. The error lists all that is wrong, with lines.
-pub(super) fn groups(api: &Api, body: &[u8], language: Language) -> Result<Vec<Group>, ApiError> {
+fn groups(api: &Api, body: &[u8], language: Language) -> Result<Vec<Group>, ApiError> {
     let text = yaml::decode(body.to_vec()).map_err(|error| ApiError::BadRequest(error.to_string()))?;
     read_file(&text, language, ReadOptions { ignore_filters: !api.has_filters(), ..ReadOptions::default() }).map_err(
         |errors| {

@@ -6,6 +6,7 @@ use futures::stream::BoxStream;
 use trine_protocol::alerting::{Alerting, NewSilence};
 pub use trine_protocol::backtest::BacktestEvent;
 use trine_query::rules::group::{Group, Language};
+use trine_query::rules::past::Client;
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 
@@ -45,7 +46,7 @@ pub trait Rules: Send + Sync + 'static {
     /// Evaluates groups over a past time, and stores nothing. The last event has the report or an error.
     fn backtest(
         &self,
-        tenant: &str,
+        client: Client,
         rules: (Language, Vec<Group>),
         times_ms: (i64, i64),
     ) -> Result<BoxStream<'static, BacktestEvent>, NotStored>;

@@ -19,7 +19,7 @@ const RANGE_MS_MAX: i64 = 4 * 3_600_000;
 
 /// Returns the subject, and the time since the alert began if it is active.
 pub(super) async fn subject(call: &Call, name: &str) -> Result<(Subject, Option<Range>), ApiError> {
-    let mut given = BTreeMap::new();
+    let mut given: BTreeMap<String, String> = BTreeMap::new();
     for pair in call.params.distinct("label", LABELS_MAX)? {
         let (name, value) =
             pair.split_once('=').ok_or_else(|| bad_parameter("label", format!("{pair:?} is not name=value")))?;
@@ -30,10 +30,11 @@ pub(super) async fn subject(call: &Call, name: &str) -> Result<(Subject, Option<
         given.iter().all(|(name, value)| labels.get(name).is_none_or(|own| own == value))
     };
     let states = call.api.rules().states(&call.tenant).await;
+    let is_meant =
+        |alert: &&AlertStatus| given.iter().all(|(name, value)| alert.labels.get(name).is_none_or(|own| own == value));
     let rules = states.groups.iter().flat_map(|group| group.rules.iter().map(|rule| (group.language, rule)));
     let named = rules.filter(|(_, rule)| rule.name == name).filter_map(|(language, rule)| {
-        let active: Vec<&AlertStatus> =
-            rule.alerting.as_ref()?.alerts.iter().filter(|alert| fits(&alert.labels)).collect();
+        let active: Vec<&AlertStatus> = rule.alerting.as_ref()?.alerts.iter().filter(is_meant).collect();
         Some((language, rule, active))
     });
     let Some((language, rule, active)) = named.min_by_key(|(_, rule, active)| (active.is_empty(), !fits(&rule.labels)))
@@ -45,10 +46,10 @@ pub(super) async fn subject(call: &Call, name: &str) -> Result<(Subject, Option<
     let is_of_query = |name: &String| {
         let is_known = language == Language::PromQl
             || rule.query.contains(name)
-            || active.iter().any(|alert| alert.labels.contains_key(name));
+            || active.iter().any(|alert| alert.labels.get(name).is_some());
         is_known && name != "alertname" && !rule.labels.contains_key(name)
     };
-    let labels = if let [only] = active[..] { &only.labels } else { &given };
+    let labels = if let [only] = active[..] { only.label_map() } else { given.clone() };
     let labels = labels
         .iter()
         .filter(|(name, _)| is_of_query(name))

@@ -8,6 +8,7 @@ use futures::stream::{self, BoxStream};
 use trine_protocol::alerting::{Alerting, NewSilence};
 use trine_protocol::views::View;
 use trine_query::rules::group::{Group, Language, read_group};
+use trine_query::rules::past::Client;
 use trine_query::rules::past::report::{GroupReport, Report};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
@@ -105,7 +106,7 @@ impl Rules for Cluster {
 
     fn backtest(
         &self,
-        _tenant: &str,
+        _client: Client,
         (_, groups): (Language, Vec<Group>),
         (start_ms, end_ms): (i64, i64),
     ) -> Result<BoxStream<'static, BacktestEvent>, NotStored> {

@@ -62,6 +62,7 @@ async fn detect(call: &Call) -> Result<(Fields, usize, Completeness, Charge), Ap
     let answer = logql::query_range(&call.scatter_with_kept(), &ctx, &query).await?;
     // Names and values of all fields once more, and a line as JSON.
     let held = ctx.memory.charge(FIELDS_FACTOR * answer.held.bytes()).map_err(trine_query::Error::from)?;
+    trine_query::aside::weigh(&ctx, held.bytes()).await?;
     let mut fields = Fields::new();
     if let LogValue::Streams(streams) = &answer.value {
         for stream in streams {

@@ -3,11 +3,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
-use trine_query::dotted;
 use trine_query::fragment::Language;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogStats, LogValue};
 use trine_query::scatter::{Completeness, QueryContext};
+use trine_query::{aside, dotted};
 use trine_store::model::Signal;
 
 use super::{params, render};
@@ -18,7 +18,7 @@ use crate::request::kept;
 use crate::request::query_limits;
 use crate::request::reply;
 use crate::request::writer::Writer;
-use crate::text::json::{push_json_list, push_json_str};
+use crate::text::json::push_json_str;
 
 pub(super) fn query_text(call: &Call) -> Result<String, ApiError> {
     let text = call.params.get("query").unwrap_or_default();
@@ -60,6 +60,7 @@ pub(crate) async fn run_instant(call: &Call, ctx: &QueryContext) -> Result<LogAn
     call.note(Language::LogQl, &query.query);
     let found = logql::instant_within(&call.scatter(), ctx, &query, params::series_limit(call)).await;
     let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
+    aside::weigh(ctx, answer.held.bytes()).await?;
     answer.warnings.extend(params::wrong_units(call));
     answer.warnings.extend(warning);
     answer.warnings.extend(call.dropped_lines(&query.query, (query.time_ns, query.time_ns)));
@@ -108,6 +109,7 @@ pub(crate) async fn run_range(call: &Call, ctx: &QueryContext, query: String) ->
     call.note(Language::LogQl, &query.query);
     let found = logql::query_range_within(&scatter, ctx, &query, params::series_limit(call)).await;
     let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
+    aside::weigh(ctx, answer.held.bytes()).await?;
     answer.warnings.extend(warning);
     answer.warnings.extend(call.dropped_lines(&query.query, (query.start_ns, query.end_ns)));
     Ok(with_hidden_kept(call, answer))
@@ -146,18 +148,20 @@ pub(super) async fn legacy(call: Call) -> Outcome {
     };
     let mut writer = Writer::new(&ctx.memory);
     writer.text().push_str("{\"streams\":");
-    writer.list(streams, |out, stream| {
+    writer.nested_list(streams, |writer, stream| {
+        let out = writer.text();
         out.push_str("{\"labels\":");
         push_json_str(out, &stream.labels.to_string());
         out.push_str(",\"entries\":");
-        push_json_list(out, &stream.entries, |out, entry| {
+        writer.list(&stream.entries, |out, entry| {
             out.push_str("{\"ts\":");
             push_json_str(out, &rfc3339_text(entry.time_ns));
             out.push_str(",\"line\":");
             push_json_str(out, &entry.line);
             out.push('}');
-        });
-        out.push('}');
+        })?;
+        writer.text().push('}');
+        Ok(())
     })?;
     writer.text().push_str(",\"stats\":{}}\n");
     Ok(reply::complete(writer.respond("application/json; charset=UTF-8")?, &answer.completeness))

@@ -60,7 +60,7 @@ fn push_data(writer: &mut Writer, ctx: &QueryContext, value: &LogValue, categori
     }
     out.push_str(",\"result\":");
     match value {
-        LogValue::Streams(streams) if categorize => writer.list(streams, push_categorized),
+        LogValue::Streams(streams) if categorize => writer.nested_list(streams, push_categorized),
         LogValue::Streams(streams) => push_merged(writer, ctx, streams),
         LogValue::Vector(samples) => writer.list(samples, |out, s| {
             push_metric(out, &s.labels);
@@ -101,12 +101,14 @@ pub(super) fn push_line(out: &mut String, entry: &LogEntry) {
     push_json_str(out, &entry.line);
 }
 
-fn push_categorized(out: &mut String, stream: &LogStream) {
+fn push_categorized(writer: &mut Writer, stream: &LogStream) -> Result<(), ApiError> {
+    let out = writer.text();
     out.push_str("{\"stream\":");
     push_json_map(out, stream.labels.iter());
     out.push_str(",\"values\":");
-    push_json_list(out, &stream.entries, push_categorized_line);
-    out.push('}');
+    writer.list(&stream.entries, push_categorized_line)?;
+    writer.text().push('}');
+    Ok(())
 }
 
 pub(super) fn push_categorized_line(out: &mut String, entry: &LogEntry) {
@@ -144,15 +146,17 @@ fn push_merged(writer: &mut Writer, ctx: &QueryContext, streams: &[LogStream]) -
             groups.entry(merged(&stream.labels, entry)).or_default().push(entry);
         }
     }
-    writer.list(groups, |out, (labels, entries)| {
+    writer.nested_list(groups, |writer, (labels, entries)| {
+        let out = writer.text();
         out.push_str("{\"stream\":");
         push_json_map(out, labels);
         out.push_str(",\"values\":");
-        push_json_list(out, entries, |out, entry| {
+        writer.list(entries, |out, entry| {
             push_line(out, entry);
             out.push(']');
-        });
-        out.push('}');
+        })?;
+        writer.text().push('}');
+        Ok(())
     })
 }
 

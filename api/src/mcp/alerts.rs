@@ -1,6 +1,5 @@
 //! The tool that lists active alerts with their rules.
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use trine_query::rules::group::Language;
@@ -12,6 +11,7 @@ use crate::error::ApiError;
 
 pub(super) async fn active(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
     let states = arguments.call.api.rules().states(&arguments.call.tenant).await;
+    let _held = crate::prom::rules::charge(arguments.call, &states.groups).await?;
     let rules = states.groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
     let name = arguments.values.get("name");
     let rules: Vec<_> =
@@ -38,15 +38,14 @@ pub(super) async fn active(arguments: &Arguments<'_>) -> Result<Answer, ApiError
 }
 
 fn item(rule: &RuleStatus, alert: &AlertStatus, definition: Option<Value>) -> Value {
-    let pairs =
-        |map: &BTreeMap<String, String>| labels(map.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let annotations = alert.annotations.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     compact(json!({
         "name": text(&rule.name),
         "state": alert.state.text(),
         "since": time_ms(alert.active_at_ms),
         "value": number(alert.value),
-        "labels": pairs(&alert.labels),
-        "annotations": pairs(&alert.annotations),
+        "labels": labels(alert.labels.iter()),
+        "annotations": labels(annotations),
         "rule": definition,
     }))
 }

@@ -14,7 +14,7 @@ use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, Stream
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use serde_json::json;
 
-use super::answer::long_text;
+use super::answer::{Answer, long_text};
 use super::tools::{TOOLS, Tool};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
@@ -71,13 +71,16 @@ impl ServerHandler for Server {
             let names: Vec<&str> = TOOLS.iter().map(|tool| tool.name).collect();
             return Err(ErrorData::invalid_params(format!("unknown tool; use one of {}", names.join(", ")), None));
         };
+        let (call, arguments) = (self.0.clone(), request.arguments.unwrap_or_default());
+        let work =
+            trine_query::aside::run(Box::pin(async move { tool.call(&call, arguments).await.map(Answer::finish) }));
         // This is a task of rmcp, which would outlive a request whose client has left.
         let outcome = tokio::select! {
-            outcome = tool.call(&self.0, request.arguments.unwrap_or_default()) => outcome,
+            outcome = work => outcome,
             () = context.ct.cancelled() => Err(ApiError::Canceled),
         };
         let result = match outcome {
-            Ok(answer) => CallToolResult::success(vec![ContentBlock::text(answer.finish())]),
+            Ok(text) => CallToolResult::success(vec![ContentBlock::text(text)]),
             // Errors of the engines quote labels, so they are a data field, too.
             Err(error) => {
                 let document = json!({"error": long_text(&error.to_string())});

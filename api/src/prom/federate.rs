@@ -1,18 +1,20 @@
 //! `/federate`: the newest sample of every series that is asked for, as a target's page.
-mod delimited;
 mod format;
 mod message;
 mod names;
+mod page;
 mod prototext;
 mod text;
 
+use trine_query::aside;
 use trine_query::fragment::Language;
 use trine_query::promql::{self, SeriesRecords};
 use trine_store::index::Matcher;
 use trine_store::model::{Labels, STALE_NAN_BITS};
 use trine_store::part::SampleKind;
 
-use self::format::{Encoding, negotiate};
+use self::format::negotiate;
+use self::page::Page;
 use crate::decode::histogram::{self, Histogram, ResetHint};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
@@ -22,6 +24,7 @@ use crate::request::reply;
 const SAMPLES_MAX: u64 = 50_000_000;
 /// Selectors of a page.
 const SELECTORS_MAX: usize = 1000;
+const SERIES_PER_CHARGE: usize = 256;
 
 /// A sample's value.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,21 +66,24 @@ pub(super) async fn federate(call: Call) -> Outcome {
     let ctx = call.context(None);
     let now_ms = call.api.now_ms();
     let range = (now_ms.saturating_sub(call.api.config().lookback_ms).saturating_add(1), now_ms);
-    let found = promql::latest(&call.scatter(), &ctx, &sets, range, SAMPLES_MAX).await?;
+    let mut found = promql::latest(&call.scatter(), &ctx, &sets, range, SAMPLES_MAX).await?;
     let external = &call.api.config().external_labels;
     let external: Vec<(&str, &str)> = external.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
-    let mut samples: Vec<Sample> = Vec::new();
-    for series in &found.series {
-        samples.extend(sample_of(series, &external)?);
-    }
+    aside::weigh(&ctx, ctx.memory.held_bytes()).await?;
     // Series without an order of their own keep that of labels.
-    samples.sort_by(|a, b| a.name.cmp(&b.name));
-    let body = match format.encoding {
-        Encoding::Text => text::page(&samples, format.escaping).into_bytes(),
-        Encoding::Delimited => delimited::page(&samples, format.escaping),
-        Encoding::ProtoText(layout) => prototext::page(&samples, format.escaping, layout).into_bytes(),
-    };
-    let body = trine_query::memory::hold(&ctx.memory, body.into()).map_err(trine_query::Error::from)?;
+    found.series.sort_by(|a, b| a.labels.get("__name__").cmp(&b.labels.get("__name__")));
+    let (mut page, mut held) = (Page::new(format), ctx.memory.open());
+    for some in found.series.chunks(SERIES_PER_CHARGE) {
+        aside::check()?;
+        for series in some {
+            if let Some(sample) = sample_of(series, &external)? {
+                page.push(&sample);
+            }
+        }
+        held.set(page.bytes()).map_err(trine_query::Error::from)?;
+    }
+    drop(held);
+    let body = trine_query::memory::hold(&ctx.memory, page.finish().into()).map_err(trine_query::Error::from)?;
     let mut response = reply::with_type(http::StatusCode::OK, "text/plain", body);
     if let Ok(content_type) = http::HeaderValue::from_str(&format.content_type()) {
         response.headers_mut().insert(http::header::CONTENT_TYPE, content_type);
@@ -112,11 +118,6 @@ fn labels_of(labels: &Labels, external: &[(&str, &str)]) -> Vec<(String, String)
     let own = labels.iter().filter(|(name, _)| *name != "__name__");
     let own = own.chain(added.into_iter().filter(|(name, _)| labels.get(name).is_none()));
     own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
-}
-
-/// Samples that stand in one family, each with its position among all.
-fn families(samples: &[Sample]) -> impl Iterator<Item = &[Sample]> {
-    samples.chunk_by(|a, b| a.name == b.name && a.value.is_like(&b.value))
 }
 
 /// Upper bound and cumulative count of a histogram with bounds of its own, without the last bucket.

@@ -3,10 +3,10 @@ use std::num::{IntErrorKind, ParseIntError};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use trine_query::dotted;
 use trine_query::fragment::Language;
 use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Stats, StepCounts};
 use trine_query::scatter::QueryContext;
+use trine_query::{aside, dotted};
 
 use super::render;
 use crate::decode::time::{bad_parameter, prom_time_ms, seconds_or_duration_ms};
@@ -105,6 +105,7 @@ pub(crate) async fn run_instant<T>(call: &Call, respond: Respond<T>) -> Result<T
     answer.warnings.extend(call.dropped_series(&query.query, (time_ms, time_ms), query.lookback_ms));
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
+    aside::weigh(&ctx, answer.held.bytes()).await?;
     respond(call, &ctx, answer, (started, Grid { start_ms: query.time_ms, step_ms: 0 }))
 }
 
@@ -127,6 +128,7 @@ pub(crate) async fn run_range<T>(call: &Call, respond: Respond<T>) -> Result<T, 
     answer.warnings.extend(call.dropped_series(&query.query, (query.start_ms, query.end_ms), query.lookback_ms));
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
+    aside::weigh(&ctx, answer.held.bytes()).await?;
     respond(call, &ctx, answer, (started, Grid { start_ms: query.start_ms, step_ms: query.step_ms }))
 }
 

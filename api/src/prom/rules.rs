@@ -4,8 +4,10 @@ mod page;
 mod render;
 
 use axum::Router;
+use trine_query::aside;
+use trine_query::memory::Charge;
 use trine_query::rules::group::Language;
-use trine_query::rules::status::RuleStates;
+use trine_query::rules::status::{GroupStatus, RuleStates};
 
 use self::filter::Filter;
 use self::page::Page;
@@ -34,16 +36,29 @@ async fn states(call: &Call) -> Result<RuleStates, ApiError> {
     Ok(states)
 }
 
+/// Charges the alerts of some groups.
+pub(crate) async fn charge(call: &Call, groups: &[GroupStatus]) -> trine_query::Result<Charge> {
+    let ctx = call.context(None);
+    let held = ctx.memory.charge(groups.iter().map(GroupStatus::alerts_bytes).sum())?;
+    aside::weigh(&ctx, held.bytes()).await?;
+    Ok(held)
+}
+
 async fn rules(call: Call) -> Outcome {
     let filter = Filter::new(&call.params)?;
     let page = Page::new(&call.params)?;
     let mut states = states(&call).await?;
-    let (groups, next) = page.cut(states.groups, |group| filter.apply(group))?;
+    let (mut groups, next) = page.cut(states.groups, |group| filter.apply(group))?;
     let rules = groups.iter().flat_map(|g| g.rules.iter().map(|rule| (g.language, &*rule.name, &*rule.query)));
     states.warnings.extend(dropped::of_rules(&call.api, &call.tenant, rules, (call.api.now_ms(), i64::MAX)));
-    let mut writer = open(&call.context(None).memory);
+    if filter.excludes_alerts {
+        let rules = groups.iter_mut().flat_map(|group| &mut group.rules);
+        rules.filter_map(|rule| rule.alerting.as_mut()).for_each(|alerting| alerting.alerts = Vec::new());
+    }
+    let mut held = charge(&call, &groups).await?;
+    let mut writer = open(held.account());
     writer.text().push_str("{\"groups\":");
-    writer.list(&groups, |out, group| render::push_group(out, group, filter.excludes_alerts))?;
+    writer.nested_list(groups, |writer, group| render::push_group(writer, group, filter.excludes_alerts, &mut held))?;
     if let Some(token) = next {
         writer.text().push_str(&format!(",\"{}\":\"{token}\"", page.next_name()));
     }
@@ -53,11 +68,12 @@ async fn rules(call: Call) -> Outcome {
 
 async fn alerts(call: Call) -> Outcome {
     let states = states(&call).await?;
-    let rules = states.groups.iter().flat_map(|group| &group.rules);
-    let alerts = rules.filter_map(|rule| rule.alerting.as_ref()).flat_map(|alerting| &alerting.alerts);
-    let mut writer = open(&call.context(None).memory);
+    let mut held = charge(&call, &states.groups).await?;
+    let rules = states.groups.into_iter().flat_map(|group| group.rules);
+    let alerts = rules.filter_map(|rule| rule.alerting).flat_map(|alerting| alerting.alerts);
+    let mut writer = open(held.account());
     writer.text().push_str("{\"alerts\":");
-    writer.list(alerts, render::push_alert)?;
+    render::push_alerts(&mut writer, alerts, &mut held)?;
     writer.text().push('}');
     end(writer, &states.warnings, &[])
 }

@@ -16,6 +16,7 @@ use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::params::Params;
 use crate::request::reply;
+use crate::request::top::top;
 use crate::text::json::{push_json_list, push_json_str};
 
 /// How far back a series may have its last sample.
@@ -30,14 +31,6 @@ type Row = (String, u64);
 fn window(call: &Call) -> (i64, i64) {
     let now_ms = call.api.now_ms();
     (now_ms.saturating_sub(WINDOW_MS), now_ms.saturating_add(call.api.config().future_ms_max))
-}
-
-/// The `limit` biggest, by size and then by name.
-fn top(rows: impl Iterator<Item = Row>, limit: usize) -> Vec<Row> {
-    let mut rows: Vec<Row> = rows.collect();
-    rows.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-    rows.truncate(limit);
-    rows
 }
 
 fn push_rows(out: &mut String, name: &str, rows: &[Row]) {

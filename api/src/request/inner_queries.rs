@@ -1,12 +1,14 @@
 //! Runs the inner queries of filters across signals, and those of Explain, within the limits that their own routes have.
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use http::{HeaderMap, HeaderName};
 use trine_query::across::{self, InnerLimits};
 use trine_query::fragment::filter::Filter;
 use trine_query::fragment::{Fragment, Language};
 use trine_query::promql::format_duration_ms;
+use trine_query::rules::overlay::FilterGuard;
 use trine_query::scatter::{Item, QueryContext, Resolving, Scatter};
 use trine_query::{Error, Result, logql};
 use trine_store::index::Matcher;
@@ -23,14 +25,14 @@ impl Api {
 }
 
 /// The shards as a request of one tenant sees them.
-pub(super) struct InnerQueries {
+pub(crate) struct InnerQueries {
     behind: Arc<dyn Scatter>,
     api: Api,
     headers: HeaderMap,
 }
 
 impl InnerQueries {
-    pub(super) fn new(behind: Arc<dyn Scatter>, api: &Api, all: &HeaderMap) -> Self {
+    pub(crate) fn new(behind: Arc<dyn Scatter>, api: &Api, all: &HeaderMap) -> Self {
         let sent = |name| all.get(name).map(|value| (HeaderName::from_static(name), value.clone()));
         let headers = query_limits::HEADERS.into_iter().filter_map(sent).collect();
         Self { behind, api: api.clone(), headers }
@@ -68,15 +70,29 @@ impl Scatter for InnerQueries {
 
     fn resolve(self: Arc<Self>, ctx: &QueryContext, filters: Vec<Filter>, range_ns: (i64, i64)) -> Resolving<'_> {
         Box::pin(async move {
+            let filters = across::distinct(filters)?;
+            let limits = self.admit(ctx, &filters, range_ns).await?;
+            across::resolve(self.behind.clone(), ctx, filters, range_ns, limits).await
+        })
+    }
+}
+
+impl FilterGuard for InnerQueries {
+    fn admit<'a>(
+        &'a self,
+        ctx: &'a QueryContext,
+        filters: &'a [Filter],
+        range_ns: (i64, i64),
+    ) -> BoxFuture<'a, Result<InnerLimits>> {
+        Box::pin(async move {
             let asker = Asker { api: &self.api, tenant: &ctx.tenant, headers: &self.headers };
             let limits = limits(asker).map_err(refused)?;
-            let filters = across::distinct(filters)?;
-            for filter in &filters {
+            for filter in filters {
                 check(asker, ctx, (filter.language, &filter.query), range_ns)
                     .await
                     .map_err(|error| across::in_filter(error, filter))?;
             }
-            across::resolve(self.behind.clone(), ctx, filters, range_ns, limits).await
+            Ok(limits)
         })
     }
 }

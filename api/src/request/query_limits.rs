@@ -25,9 +25,9 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 /// The parts of a request that decide about its limits.
 #[derive(Clone, Copy)]
 pub(crate) struct Asker<'a> {
-    pub(super) api: &'a Api,
-    pub(super) tenant: &'a str,
-    pub(super) headers: &'a HeaderMap,
+    pub(crate) api: &'a Api,
+    pub(crate) tenant: &'a str,
+    pub(crate) headers: &'a HeaderMap,
 }
 
 impl<'a> From<&'a Call> for Asker<'a> {

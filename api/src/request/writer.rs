@@ -39,12 +39,24 @@ impl Writer {
         items: impl IntoIterator<Item = T>,
         mut push: impl FnMut(&mut String, T),
     ) -> Result<(), ApiError> {
+        self.nested_list(items, |writer, item| {
+            push(&mut writer.text, item);
+            Ok(())
+        })
+    }
+
+    /// The same for items that are too large for one piece.
+    pub(crate) fn nested_list<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        mut push: impl FnMut(&mut Self, T) -> Result<(), ApiError>,
+    ) -> Result<(), ApiError> {
         self.text.push('[');
         for (i, item) in items.into_iter().enumerate() {
             if i > 0 {
                 self.text.push(',');
             }
-            push(&mut self.text, item);
+            push(self, item)?;
             self.settle()?;
         }
         self.text.push(']');
@@ -55,6 +67,7 @@ impl Writer {
     pub(crate) fn settle(&mut self) -> Result<(), ApiError> {
         self.held.set(self.text.capacity() as u64).map_err(trine_query::Error::from)?;
         if self.text.len() >= PIECE_BYTES {
+            trine_query::aside::check()?;
             // A copy of the right size: the text keeps its room for the next piece.
             let piece = Bytes::copy_from_slice(self.text.as_bytes());
             self.pieces.push(hold(self.held.account(), piece).map_err(trine_query::Error::from)?);

@@ -9,6 +9,7 @@ use http::header::CACHE_CONTROL;
 use trine_protocol::admin::AdminLedgerRow;
 use trine_protocol::overview::{Access, Overview, Refused, Tenant};
 use trine_protocol::tenant::is_companion;
+use trine_query::aside;
 use trine_store::model::Signal;
 
 use crate::credentials::{AccessMode, Holder};
@@ -18,6 +19,10 @@ use crate::state::Api;
 /// Returns the node's state, and the caller's rights and tenants.
 #[utoipa::path(get, path = "/trine/v1/overview", tag = "overview", responses((status = 200, body = Overview)))]
 pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Holder>>) -> Response {
+    aside::run(Box::pin(respond(api, holder))).await
+}
+
+async fn respond(api: Api, holder: Option<Extension<Holder>>) -> Response {
     let holder = holder.as_deref();
     let mode = api.access().mode;
     // A node that has not read the tokens yet cannot tell who may see what.
@@ -58,6 +63,7 @@ pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Ho
 /// All tenants of the ledger, those with a refusal, and those that the token names.
 async fn tenants(api: &Api, holder: Option<&Holder>) -> Vec<Tenant> {
     let rows = if api.check_ready().is_ok() { api.ledger_rows().await } else { Arc::default() };
+    aside::weigh_without_turn(size_of_val(rows.as_slice()) as u64).await;
     let mut tenants: BTreeMap<String, Tenant> = BTreeMap::new();
     // The row without a name sums the tenants that the ledger has no room for.
     for row in rows.iter().filter(|row| !row.tenant.is_empty() && !is_companion(&row.tenant)) {

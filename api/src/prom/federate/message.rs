@@ -1,5 +1,5 @@
 //! `io.prometheus.client.MetricFamily`: the only model of a page with native histograms. How its bytes look is
-//! [`super::delimited`]'s and [`super::prototext`]'s.
+//! [`super::page`]'s and [`super::prototext`]'s.
 use super::names::Escaping;
 use super::{Sample, Value, classic_buckets, count_of};
 use crate::decode::histogram::{Histogram as Native, ResetHint};
@@ -94,21 +94,17 @@ pub(super) struct MetricFamily {
     pub(super) metric: Vec<Metric>,
 }
 
-/// The families of a page, one at a time.
-pub(super) fn families(samples: &[Sample], escaping: Escaping) -> impl Iterator<Item = MetricFamily> {
-    super::families(samples).filter_map(move |family| {
-        let first = family.first()?;
-        let kind = match &first.value {
-            Value::Float(_) => UNTYPED,
-            Value::Classic(h) | Value::Native(h) if h.reset_hint == ResetHint::Gauge => GAUGE_HISTOGRAM,
-            Value::Classic(_) | Value::Native(_) => HISTOGRAM,
-        };
-        let metric = family.iter().map(|sample| metric(sample, escaping)).collect();
-        Some(MetricFamily { name: Some(escaping.name(&first.name)), kind: Some(kind), metric })
-    })
+/// The family that begins with a sample, without any metric yet.
+pub(super) fn family(first: &Sample, escaping: Escaping) -> MetricFamily {
+    let kind = match &first.value {
+        Value::Float(_) => UNTYPED,
+        Value::Classic(h) | Value::Native(h) if h.reset_hint == ResetHint::Gauge => GAUGE_HISTOGRAM,
+        Value::Classic(_) | Value::Native(_) => HISTOGRAM,
+    };
+    MetricFamily { name: Some(escaping.name(&first.name)), kind: Some(kind), metric: Vec::new() }
 }
 
-fn metric(sample: &Sample, escaping: Escaping) -> Metric {
+pub(super) fn metric(sample: &Sample, escaping: Escaping) -> Metric {
     let pair =
         |(name, value): &(String, String)| LabelPair { name: Some(escaping.name(name)), value: Some(value.clone()) };
     let (untyped, histogram) = match &sample.value {

@@ -3,9 +3,7 @@
 //! Fields stand in the order in which `metrics.proto` declares them.
 use std::fmt::Write;
 
-use super::Sample;
-use super::message::{BucketSpan, Histogram, LabelPair, Metric, MetricFamily, families, kind_name};
-use super::names::Escaping;
+use super::message::{BucketSpan, Histogram, LabelPair, Metric, MetricFamily, kind_name};
 use crate::text::number::push_float;
 
 const INDENT: &str = "  ";
@@ -17,13 +15,10 @@ pub(super) enum Layout {
     OneLine,
 }
 
-/// All samples.
-pub(super) fn page(samples: &[Sample], escaping: Escaping, layout: Layout) -> String {
+/// The fields of a family.
+pub(super) fn fields(family: &MetricFamily, layout: Layout) -> String {
     let mut writer = Writer { out: String::new(), layout, depth: 0 };
-    for family in families(samples, escaping) {
-        writer.family(&family);
-        writer.out.push('\n');
-    }
+    writer.family(family);
     writer.out
 }
 
@@ -185,9 +180,16 @@ fn push_number_of(out: &mut String, prefix: &str, digits: usize, c: char) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Value;
+    use super::super::format::Encoding;
+    use super::super::names::Escaping;
+    use super::super::page::tests::written;
+    use super::super::{Sample, Value};
     use super::*;
     use crate::decode::histogram::{self, ResetHint, Side};
+
+    fn page(samples: &[Sample], escaping: Escaping, layout: Layout) -> String {
+        String::from_utf8(written(samples, Encoding::ProtoText(layout), escaping)).unwrap()
+    }
 
     fn sample(name: &str, value: Value) -> Sample {
         let labels = vec![("job".to_owned(), "a\"b\n".to_owned())];

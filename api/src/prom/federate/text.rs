@@ -1,32 +1,24 @@
 //! The text format, version 0.0.4.
 use super::names::{Escaping, is_classic};
-use super::{Sample, Value, classic_buckets, count_of, families};
+use super::{Sample, Value, classic_buckets, count_of};
 use crate::decode::histogram::ResetHint;
 use crate::metrics::push_quoted;
 use crate::text::number::push_float;
 
-/// All samples as text; native histograms are left out, as the format has no words for them.
-pub(super) fn page(samples: &[Sample], escaping: Escaping) -> String {
-    let mut out = String::new();
-    for family in families(samples) {
-        let Some(first) = family.iter().find(|s| !matches!(s.value, Value::Native(_))) else { continue };
-        let kind = match &first.value {
-            Value::Float(_) => "untyped",
-            Value::Classic(h) | Value::Native(h) if h.reset_hint == ResetHint::Gauge => "gaugehistogram",
-            Value::Classic(_) | Value::Native(_) => "histogram",
-        };
-        let name = escaping.name(&first.name);
-        out.push_str("# TYPE ");
-        push_name(&mut out, &name);
-        out.push_str(&format!(" {kind}\n"));
-        for sample in family {
-            push_sample(&mut out, &name, sample, escaping);
-        }
-    }
-    out
+/// Appends the line that begins the family of a sample.
+pub(super) fn push_type(out: &mut String, first: &Sample, escaping: Escaping) {
+    let kind = match &first.value {
+        Value::Float(_) => "untyped",
+        Value::Classic(h) | Value::Native(h) if h.reset_hint == ResetHint::Gauge => "gaugehistogram",
+        Value::Classic(_) | Value::Native(_) => "histogram",
+    };
+    out.push_str("# TYPE ");
+    push_name(out, &escaping.name(&first.name));
+    out.push_str(&format!(" {kind}\n"));
 }
 
-fn push_sample(out: &mut String, name: &str, sample: &Sample, escaping: Escaping) {
+pub(super) fn push_sample(out: &mut String, sample: &Sample, escaping: Escaping) {
+    let name = escaping.name(&sample.name);
     let mut line = |suffix: &str, le: Option<f64>, value: f64| {
         push_series(out, &format!("{name}{suffix}"), &sample.labels, le, escaping);
         out.push(' ');
@@ -85,7 +77,13 @@ fn push_series(out: &mut String, name: &str, labels: &[(String, String)], le: Op
 
 #[cfg(test)]
 mod tests {
+    use super::super::format::Encoding;
+    use super::super::page::tests::written;
     use super::*;
+
+    fn page(samples: &[Sample], escaping: Escaping) -> String {
+        String::from_utf8(written(samples, Encoding::Text, escaping)).unwrap()
+    }
 
     fn sample(name: &str, labels: &[(&str, &str)], value: f64) -> Sample {
         let labels = labels.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect();

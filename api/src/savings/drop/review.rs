@@ -31,8 +31,9 @@ const OPTIONAL_COUNT_MS: i64 = 5_000;
 /// Unless the review `is_needed`, its failure is only a warning. So force can stop a flood that keeps queries from working.
 pub(super) async fn review(call: &Call, rule: &DropRule, is_needed: bool) -> Result<DropReceipt, ApiError> {
     let mut receipt = DropReceipt { name: rule.name.clone(), ..DropReceipt::default() };
-    let ctx = call.api.query_context(&call.tenant, (!is_needed).then_some(OPTIONAL_COUNT_MS), true);
-    match fill(call, &ctx, rule, &mut receipt).await {
+    let listed = call.list("dry run", &format!("drop rule {}", rule.name));
+    let ctx = call.api.listed_context(Some(&listed), &call.tenant, (!is_needed).then_some(OPTIONAL_COUNT_MS), true);
+    match listed.run(fill(call, &ctx, rule, &mut receipt)).await {
         Err(error) if is_needed => {
             let reason = format!("the rule's data could not be checked: {error}; try again, or add it with --force");
             return Err(ApiError::Unavailable { reason, retry_after_s: 5 });
@@ -123,8 +124,8 @@ async fn series(
     if matched == 0 {
         return Ok(DropAmount::Nothing);
     }
-    let groups = call.api.rules().states(&call.tenant).await.groups;
-    let makers = Makers::new(&call.api.usage().processors(&call.tenant), &groups);
+    let makers =
+        Makers::new(&call.api.usage().processors(&call.tenant), &call.api.rules().states(&call.tenant).await.groups);
     let spared = found.labels.get(METRIC).and_then(|all| all.keys().filter(|name| makers.offer(name).is_some()).min());
     objections.extend(spared.map(|name| {
         format!("it cannot drop metrics that Trine makes itself, such as {name} (see `trine usage --commands`)")

@@ -18,8 +18,9 @@ pub(super) fn logs(query: &str) -> Result<(), ApiError> {
 
 /// Returns a warning unless a query finds a line with a trace id. The lack would otherwise show only after the expiry.
 pub(super) async fn trace_ids(call: &Call, query: &str, (start_ns, end_ns): (i64, i64)) -> Option<String> {
-    let ctx = call.api.query_context(&call.tenant, Some(SEARCH_MS), true);
-    let has_line = async |stage: String| -> trine_query::Result<bool> {
+    let listed = call.list("logql", query);
+    let ctx = call.api.listed_context(Some(&listed), &call.tenant, Some(SEARCH_MS), true);
+    let has_line = async |stage: String| -> Result<bool, ApiError> {
         let query = format!("{}{stage}", logql::parse(query)?);
         let search = LogQuery {
             query,
@@ -30,7 +31,7 @@ pub(super) async fn trace_ids(call: &Call, query: &str, (start_ns, end_ns): (i64
             limit: 1,
             direction: Direction::Backward,
         };
-        let found = logql::query_range(&call.scatter(), &ctx, &search).await?.value;
+        let found = listed.run(logql::query_range(&call.scatter(), &ctx, &search)).await?.value;
         Ok(matches!(found, LogValue::Streams(streams) if !streams.is_empty()))
     };
     let has_id = TRACE_ID_LABELS.map(|label| format!("{label}=~`0*[1-9a-fA-F][0-9a-fA-F]{{0,31}}`")).join(" or ");

@@ -72,6 +72,7 @@ async fn make(api: &Api, ctx: &QueryContext, wanted: Wanted) -> Result<(UsageRep
         api.rules().states(&ctx.tenant)
     );
     let makers = Makers::new(&api.usage().processors(&ctx.tenant), &rules.groups);
+    drop(rules);
     let (reads, all_per_day) = (reads?, sizes.iter().map(|(_, sizes)| sizes.bytes_per_day).sum::<f64>());
     let asker = Asker { scatter: &answering(api, &reads.completeness), ctx };
     let asks: Vec<_> = sizes
