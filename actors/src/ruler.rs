@@ -32,7 +32,6 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use futures::FutureExt;
-use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tracing::warn;
@@ -155,7 +154,7 @@ pub(crate) struct Ruler {
     spreader: Arc<Spreader>,
     lanes: Lanes,
     writing: Places,
-    past_places: Arc<Semaphore>,
+    past_places: trine_store::fair::Pool,
     pub(crate) configuration: Configuration,
     pub(crate) notifier: Notifier,
     /// Stale markers of deleted groups.
@@ -217,7 +216,7 @@ impl Ruler {
             spreader,
             lanes: Lanes::new(context.config.pool_threads.max(2)),
             writing: Places::new(WRITES_OF_TENANT),
-            past_places: Arc::new(Semaphore::new(past::AT_ONCE)),
+            past_places: trine_store::fair::Pool::new(past::PLACES),
             configuration: config
                 .operator
                 .iter()

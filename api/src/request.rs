@@ -15,5 +15,6 @@ pub(crate) mod reader;
 pub mod relay;
 pub(crate) mod reply;
 pub mod tenant;
+pub(crate) mod top;
 pub(crate) mod websocket;
 pub(crate) mod writer;

@@ -1,5 +1,6 @@
 //! Routers of the listeners, and serving one: REST and gRPC share a port over HTTP/1.1 and h2c.
 mod clean_path;
+mod compression;
 mod connections;
 mod cors;
 mod deadline;
@@ -135,7 +136,7 @@ async fn around_all(State(port): State<Port>, request: Request, next: Next) -> R
     let query_timeout = api.config().query_timeout(None);
     let limited = move |request: Request| deadline::layer(State(query_timeout), request, next);
     let checked = move |request: Request| access::layer(api, request, limited);
-    if has_ui { ui::layer(request, checked).await } else { checked(request).await }
+    compression::move_aside(if has_ui { ui::layer(request, checked).await } else { checked(request).await })
 }
 
 /// Adds what all REST routes share. `known` are the paths that the answer to an unknown one may name.
@@ -155,5 +156,5 @@ async fn around_rest(State(api): State<Api>, request: Request, next: Next) -> Re
     if let Some(response) = clean_path::redirect(&request) {
         return response;
     }
-    cors::run(&api, request, next).await
+    compression::mark(cors::run(&api, request, next).await)
 }

@@ -16,6 +16,7 @@
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
 //! context slots                    the surroundings of a query; its turns on the cores
+//! aside                            moves a large request off the threads of the runtime
 //! panics                           keeps a panic within its query, rule or shard
 //! drop_rules                       rules that drop incoming series and lines
 //! depth                            stacks of threads; chains that are too long for earlier releases

@@ -1,6 +1,7 @@
 //! Rules and alerts of the cluster, for the surfaces.
 use trine_collect::live::Configuration;
 use trine_protocol::alerting::{Alerting, NewSilence};
+use trine_query::rules::past::Client;
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
 use super::Cluster;
@@ -59,8 +60,9 @@ impl Cluster {
     }
 
     /// Begins to evaluate rules over a past time. Nothing is stored.
-    pub fn backtest(&self, rules: PastRules) -> Result<Backtest, TooMany> {
-        self.services.ruler.backtest(rules)
+    /// Without a client, only the node's limits apply.
+    pub fn backtest(&self, rules: PastRules, client: Option<Client>) -> Result<Backtest, TooMany> {
+        self.services.ruler.backtest(rules, client)
     }
 
     pub fn ruler_config(&self) -> &RulerConfig {

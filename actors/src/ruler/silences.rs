@@ -253,7 +253,7 @@ impl Ruler {
         }
         let rules = groups.into_iter().flat_map(|group| group.rules);
         let alerts = rules.filter_map(|rule| rule.alerting).flat_map(|rule| rule.alerts);
-        alerts.filter(|alert| alert.state >= state).map(|alert| alert.labels).collect()
+        alerts.filter(|alert| alert.state >= state).map(|alert| alert.label_map()).collect()
     }
 
     pub(crate) async fn alerting(&self, tenant: &str) -> Alerting {

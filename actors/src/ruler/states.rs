@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use async_trait::async_trait;
 use tonic::Status;
+use trine_query::aside;
 use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup};
 use trine_query::rules::status::{GroupStatus, Health, RuleStates};
@@ -18,6 +19,8 @@ use crate::rpc::{Call, proto};
 
 /// Groups without an owner that a warning names.
 const NAMED_MAX: usize = 5;
+/// Usual size of a rule or an alert in an answer.
+const STATUS_BYTES: u64 = 512;
 /// Usual length of an alert in the answer of another node.
 const ALERT_JSON_BYTES: usize = 200;
 
@@ -131,7 +134,7 @@ impl Shown {
 
 impl Ruler {
     /// States of a tenant's groups on this node.
-    pub(crate) fn own_states(&self, tenant: &str) -> Vec<GroupStatus> {
+    pub(crate) async fn own_states(&self, tenant: &str) -> Vec<GroupStatus> {
         let interval_ms = self.wanted.load().around.interval_ms;
         // Other tenants need the lock while the alerts are copied.
         let mut groups = Vec::new();
@@ -184,7 +187,7 @@ impl Ruler {
     pub(crate) async fn states(&self, tenant: &str) -> RuleStates {
         let (context, wanted) = (&self.context, self.wanted.load_full());
         let request = proto::RulesRequest { to: None, tenant: tenant.to_owned() };
-        let mut out = RuleStates { groups: self.own_states(tenant), warnings: Vec::new() };
+        let mut out = RuleStates { groups: self.own_states(tenant).await, warnings: Vec::new() };
         for (node, answer) in context.ask_each(context.live_others(), &request).await {
             match answer {
                 Ok(groups) => out.groups.extend(groups),

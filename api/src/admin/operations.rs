@@ -7,6 +7,7 @@ use utoipa_axum::routes;
 
 use super::handler::{Answer, Known, Routes, parse_like};
 use crate::backend::NotChanged;
+use crate::error::ApiError;
 
 /// Runs operations.
 #[async_trait]
@@ -71,7 +72,14 @@ async fn operation(Known(node): Known, Path(id): Path<String>) -> Answer<AdminOp
 )]
 async fn start(Known(node): Known, body: axum::body::Bytes) -> Answer<AdminOperation> {
     let example = "{\"kind\": \"drain\", \"nodes\": [\"n4\"], \"dry_run\": true}";
-    Ok(Json(node.admin.start_operation(parse_like(&body, "an operation", example)?).await?))
+    let request: OperationRequest = parse_like(&body, "an operation", example)?;
+    let api = node.api.clone();
+    let checked = async move {
+        super::rules::check_backfill(&api, &request).await?;
+        Ok::<_, ApiError>(request)
+    };
+    let request = trine_query::aside::run(Box::pin(checked)).await?;
+    Ok(Json(node.admin.start_operation(request).await?))
 }
 
 /// Lets no new copy of an operation begin. Copies that have begun go on.

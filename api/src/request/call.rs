@@ -12,6 +12,7 @@ use http::header::CONTENT_TYPE;
 use http::{Extensions, HeaderMap, Method, StatusCode, Version};
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
+use trine_query::aside;
 use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::tenants::Tenants;
 
@@ -257,10 +258,10 @@ fn query_on(
                 let path = path.map_err(|e| ApiError::BadRequest(e.body_text()))?;
                 let mut call = accept_query(&api, &path, request, operation).await?;
                 if ends == Ends::ByItself {
-                    return handler(call).await;
+                    return aside::run(handler(call)).await;
                 }
                 let (listed, client) = call.enter(family, operation);
-                let response = listed.run(handler(call)).await?;
+                let response = listed.run(aside::run(handler(call))).await?;
                 answer::send(listed, client, response)
             };
             finish(&api, family, operation, started, while_connected(connection, outcome).await)
@@ -311,7 +312,10 @@ fn body_on(
                 };
                 let tenant = Arc::clone(&call.tenant);
                 let listed = (ends == Ends::WithItsClient).then(|| call.enter(family, operation));
-                let response = handler(call).await.map_err(|error| {
+                // Dry runs and deletions make queries. Writes never wait for a turn.
+                let outcome =
+                    if family == Family::Admin { aside::run(handler(call)).await } else { handler(call).await };
+                let response = outcome.map_err(|error| {
                     let error = advice.map_or(error.clone(), |advice| error.with_advice(advice));
                     if !matches!(family, Family::Admin | Family::Ruler)
                         && matches!(

@@ -48,8 +48,8 @@ fn group(language: Language, file: &str, name: &str, rules: Vec<RuleStatus>) -> 
 
 fn firing() -> AlertStatus {
     AlertStatus {
-        labels: labels(&[("alertname", "Errors"), ("job", "api")]),
-        annotations: labels(&[("summary", "api says \"é\"")]),
+        labels: trine_store::model::Labels::from_pairs([("alertname", "Errors"), ("job", "api")]).unwrap(),
+        annotations: vec![("summary".to_owned(), "api says \"é\"".to_owned())],
         state: AlertState::Firing,
         active_at_ms: NOW_S * 1000,
         keep_firing_since_ms: Some(NOW_S * 1000 + 1500),

@@ -12,6 +12,7 @@ use trine_collect::config::ScrapeConfig;
 use trine_protocol::alerting::{Alerting, NewSilence};
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, read_stored_group};
+use trine_query::rules::past::Client;
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 
@@ -96,12 +97,13 @@ impl Rules for ClusterBackend {
 
     fn backtest(
         &self,
-        tenant: &str,
+        client: Client,
         (language, groups): (Language, Vec<Group>),
         (start_ms, end_ms): (i64, i64),
     ) -> Result<BoxStream<'static, BacktestEvent>, NotStored> {
-        let rules = PastRules { tenant: tenant.into(), language, groups, start_ms, end_ms };
-        let backtest = self.cluster.backtest(rules).map_err(|error| NotStored::Unavailable(error.to_string()))?;
+        let rules = PastRules { tenant: client.ctx.tenant.clone(), language, groups, start_ms, end_ms };
+        let backtest =
+            self.cluster.backtest(rules, Some(client)).map_err(|error| NotStored::Unavailable(error.to_string()))?;
         let next = |backtest: Option<Backtest>| async {
             let mut backtest = backtest?;
             Some(match backtest.advance().await {

@@ -61,9 +61,11 @@ impl ActiveAlert {
     }
 
     pub fn status(&self, labels: &Labels) -> AlertStatus {
+        let mut annotations = Vec::with_capacity(self.annotations.len());
+        annotations.extend(self.annotations.iter().map(|(name, text)| (name.clone(), text.clone())));
         AlertStatus {
-            labels: labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-            annotations: self.annotations.clone(),
+            labels: labels.clone(),
+            annotations,
             state: self.state(),
             active_at_ms: self.active_ms,
             keep_firing_since_ms: self.kept_since_ms,

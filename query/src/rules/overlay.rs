@@ -6,6 +6,7 @@ use std::collections::btree_map::Range;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::model::{Labels, STALE_NAN_BITS};
@@ -15,7 +16,7 @@ use crate::across::{self, InnerLimits};
 use crate::error::Result;
 use crate::fragment::filter::{Filter, is_filter};
 use crate::fragment::{Fragment, FragmentLimits, Language};
-use crate::memory::Account;
+use crate::memory::{Account, labels_bytes};
 use crate::promql::functions::native::Samples;
 use crate::promql::histogram::Histogram;
 use crate::promql::local::run_over;
@@ -28,12 +29,26 @@ pub use hidden::Hidden;
 const METRIC_NAME: &str = "__name__";
 /// Bytes of frames that an answer from memory may have.
 const REPLY_BYTES_MAX: u64 = 1 << 30;
+/// Memory of a sample in its tree.
+pub(super) const SAMPLE_BYTES: u64 = 32;
+
+/// The limits of a client's request for the inner queries of filters across signals.
+pub trait FilterGuard: Send + Sync + 'static {
+    /// Refuses queries that their own routes would refuse. Returns the limits that the engines apply to them.
+    fn admit<'a>(
+        &'a self,
+        ctx: &'a QueryContext,
+        filters: &'a [Filter],
+        range_ns: (i64, i64),
+    ) -> BoxFuture<'a, Result<InnerLimits>>;
+}
 
 /// Series of one tenant in memory, and the shards behind them.
 pub struct Overlay {
     series: RwLock<Series>,
     behind: Option<Arc<dyn Scatter>>,
     hidden: Hidden,
+    guard: Option<Arc<dyn FilterGuard>>,
 }
 
 /// By metric name and labels.
@@ -45,6 +60,8 @@ struct Series(BTreeMap<(String, Labels), History>);
 struct History {
     floats: BTreeMap<i64, f64>,
     histograms: BTreeMap<i64, Arc<Histogram>>,
+    /// Time of the newest sample at the last commit.
+    committed_ms: Option<i64>,
 }
 
 impl Overlay {
@@ -55,12 +72,16 @@ impl Overlay {
 
     /// The same without some of the series behind them.
     pub fn instead(behind: Arc<dyn Scatter>, hidden: Hidden) -> Self {
-        Self { series: RwLock::default(), behind: Some(behind), hidden }
+        Self { series: RwLock::default(), behind: Some(behind), hidden, guard: None }
     }
 
     /// No series yet, and nothing behind them.
     pub fn alone() -> Self {
-        Self { series: RwLock::default(), behind: None, hidden: Hidden::default() }
+        Self { series: RwLock::default(), behind: None, hidden: Hidden::default(), guard: None }
+    }
+
+    pub(super) fn guarded(self, guard: Option<Arc<dyn FilterGuard>>) -> Self {
+        Self { guard, ..self }
     }
 
     /// Adds samples. The first sample of a time stays, unless it is a stale marker.
@@ -92,15 +113,37 @@ impl Overlay {
         }
     }
 
-    /// Drops older samples, and returns how many are left.
-    pub fn forget_before(&self, time_ms: i64) -> usize {
+    /// Drops older samples.
+    pub fn forget_before(&self, time_ms: i64) {
         let mut series = self.series.write().unwrap_or_else(PoisonError::into_inner);
         series.0.retain(|_, history| {
             history.floats = history.floats.split_off(&time_ms);
             history.histograms = history.histograms.split_off(&time_ms);
             !history.floats.is_empty() || !history.histograms.is_empty()
         });
-        series.0.values().map(|history| history.floats.len() + history.histograms.len()).sum()
+    }
+
+    /// Protects all samples from [`Self::roll_back`]. Returns their estimated memory.
+    pub(super) fn commit(&self) -> u64 {
+        let mut series = self.series.write().unwrap_or_else(PoisonError::into_inner);
+        let mut bytes = 0;
+        for ((_, labels), History { floats, histograms, committed_ms }) in &mut series.0 {
+            *committed_ms = floats.keys().next_back().max(histograms.keys().next_back()).copied();
+            bytes += labels_bytes(labels) + SAMPLE_BYTES * (floats.len() + histograms.len()) as u64;
+            bytes += histograms.values().map(|histogram| histogram.bytes()).sum::<u64>();
+        }
+        bytes
+    }
+
+    /// Drops the samples that were appended since the last commit.
+    pub(super) fn roll_back(&self) {
+        let mut series = self.series.write().unwrap_or_else(PoisonError::into_inner);
+        series.0.retain(|_, history| {
+            let Some(committed_ms) = history.committed_ms else { return false };
+            history.floats.retain(|time_ms, _| *time_ms <= committed_ms);
+            history.histograms.retain(|time_ms, _| *time_ms <= committed_ms);
+            true
+        });
     }
 
     pub fn is_empty(&self) -> bool {
@@ -154,7 +197,13 @@ impl Scatter for Overlay {
             {
                 return Err(filter.language.misuse("needs stored data; try the rule with `trine rules backtest`"));
             }
-            across::resolve(self, ctx, filters, range_ns, InnerLimits::default()).await
+            let filters = across::distinct(filters)?;
+            let mut limits = InnerLimits::default();
+            if let Some(guard) = &self.guard {
+                // The lookback stays that of live rules, so that a backtest has their results.
+                limits = InnerLimits { lookback_ms: limits.lookback_ms, ..guard.admit(ctx, &filters, range_ns).await? };
+            }
+            across::resolve(self, ctx, filters, range_ns, limits).await
         })
     }
 

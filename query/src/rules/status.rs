@@ -2,8 +2,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use trine_store::model::Labels;
 
 use super::group::Language;
+use crate::memory::text_bytes;
 
 /// States of a tenant's groups.
 #[derive(Clone, Debug, Default)]
@@ -90,8 +92,11 @@ impl AlertState {
 /// One pending or firing alert.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 pub struct AlertStatus {
-    pub labels: BTreeMap<String, String>,
-    pub annotations: BTreeMap<String, String>,
+    #[serde(with = "labels")]
+    pub labels: Labels,
+    /// By name. A map would take 500 bytes more for each alert.
+    #[serde(with = "pairs")]
+    pub annotations: Vec<(String, String)>,
     pub state: AlertState,
     /// Unix ms at which the alert became pending.
     pub active_at_ms: i64,
@@ -100,6 +105,27 @@ pub struct AlertStatus {
     /// Travels between nodes as bits, because JSON has no infinite numbers.
     #[serde(with = "bits")]
     pub value: f64,
+}
+
+impl AlertStatus {
+    /// A copy of the labels.
+    pub fn label_map(&self) -> BTreeMap<String, String> {
+        self.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
+    /// Estimated memory of the labels and annotations.
+    pub fn texts_bytes(&self) -> u64 {
+        let annotations = self.annotations.iter().map(|(name, text)| text_bytes(name) + text.len() as u64);
+        self.labels.as_bytes().len() as u64 + annotations.sum::<u64>()
+    }
+}
+
+impl GroupStatus {
+    /// Estimated memory of its alerts.
+    pub fn alerts_bytes(&self) -> u64 {
+        let alerts = self.rules.iter().flat_map(|rule| &rule.alerting).flat_map(|alerting| &alerting.alerts);
+        alerts.map(|alert| size_of_val(alert) as u64 + alert.texts_bytes()).sum()
+    }
 }
 
 /// Addresses of Alertmanagers.
@@ -121,5 +147,36 @@ mod bits {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
         u64::deserialize(deserializer).map(f64::from_bits)
+    }
+}
+
+/// Nodes exchange pairs as a map.
+mod pairs {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(pairs: &[(String, String)], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(pairs.iter().map(|(name, text)| (name.as_str(), text.as_str())))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, String)>, D::Error> {
+        let mut pairs = Vec::from_iter(BTreeMap::<String, String>::deserialize(deserializer)?);
+        pairs.shrink_to_fit();
+        Ok(pairs)
+    }
+}
+
+/// Nodes exchange labels as a map.
+mod labels {
+    use serde::{Deserializer, Serializer};
+    use trine_store::model::Labels;
+
+    pub(super) fn serialize<S: Serializer>(labels: &Labels, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(labels.iter())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Labels, D::Error> {
+        Labels::from_pairs(super::pairs::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }

@@ -2,7 +2,7 @@
 mod access;
 mod backups;
 mod client;
-mod deadlines;
+pub(crate) mod deadlines;
 mod expiry;
 mod panics;
 mod recovery;

@@ -1,7 +1,7 @@
 //! Every route answers in time, whatever has failed. A write that is acknowledged can be read.
 mod data;
 mod expired;
-mod routes;
+pub(crate) mod routes;
 mod stamps;
 
 use std::time::{Duration, Instant};

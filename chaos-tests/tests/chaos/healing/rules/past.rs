@@ -41,7 +41,7 @@ impl Ruling {
     }
 
     async fn backtest(&self, rules: PastRules) -> Report {
-        let mut backtest = self.nodes.nodes[0].backtest(rules).unwrap();
+        let mut backtest = self.nodes.nodes[0].backtest(rules, None).unwrap();
         while backtest.advance().await.unwrap().is_some() {}
         backtest.report()
     }
