@@ -6,6 +6,7 @@ mod otlp;
 mod params;
 mod pb;
 pub(crate) mod search;
+mod spans;
 mod status;
 mod stream;
 pub(crate) mod tags;

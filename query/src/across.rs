@@ -66,18 +66,26 @@ pub async fn resolve(
 ) -> Result<Arc<dyn Scatter>> {
     let filters = distinct(filters)?;
     let inner = Inner {
-        scatter: Arc::new(WithSets { behind: behind.clone(), filters: Vec::new(), encoded: Bytes::new() }),
+        scatter: Arc::new(WithSets {
+            behind: behind.clone(),
+            filters: Vec::new(),
+            encoded: Bytes::new(),
+            notes: Vec::new(),
+        }),
         // A missing shard would change the set unnoticed.
         ctx: QueryContext { strict: true, count_steps: false, ..ctx.clone() },
+        is_strict: ctx.strict,
         range_ns,
         limits,
     };
     let runs: Vec<_> = filters.iter().map(|filter| inner.values(filter)).collect();
     let mut encoded = Vec::new();
-    for (set, filter) in try_join_all(runs).await?.into_iter().zip(&filters) {
+    let mut notes = Vec::new();
+    for ((set, skipped), filter) in try_join_all(runs).await?.into_iter().zip(&filters) {
         set.encode(filter.clone(), &mut encoded);
+        notes.extend(skipped.map(|warning| format!("in the query of {}: {warning}", filter.language.label())));
     }
-    Ok(Arc::new(WithSets { behind, filters, encoded: memory::hold(&ctx.memory, encoded.into())? }))
+    Ok(Arc::new(WithSets { behind, filters, notes, encoded: memory::hold(&ctx.memory, encoded.into())? }))
 }
 
 /// Names the filter in an error of its query.
@@ -101,33 +109,40 @@ pub fn has_span_metrics(query: &str) -> Result<bool> {
 struct Inner {
     scatter: Arc<dyn Scatter>,
     ctx: QueryContext,
+    /// Whether the outer query is strict.
+    is_strict: bool,
     range_ns: (i64, i64),
     limits: InnerLimits,
 }
 
 impl Inner {
-    async fn values(&self, filter: &Filter) -> Result<ValueSet> {
+    /// Returns the set, and the warning about large traces that it lacks.
+    async fn values(&self, filter: &Filter) -> Result<(ValueSet, Option<String>)> {
         let mut set = ValueSet::new(filter.has_ids(), &self.ctx.memory);
-        self.collect(filter, &mut set).await.map_err(|error| in_filter(error, filter))?;
-        Ok(set)
+        let skipped = self.collect(filter, &mut set).await.map_err(|error| in_filter(error, filter))?;
+        match skipped {
+            Some(message) if self.is_strict => Err(in_filter(Error::Limit { message }, filter)),
+            skipped => Ok((set, skipped)),
+        }
     }
 
-    async fn collect(&self, filter: &Filter, set: &mut ValueSet) -> Result<()> {
-        let Self { scatter, ctx, range_ns, limits } = self;
+    async fn collect(&self, filter: &Filter, set: &mut ValueSet) -> Result<Option<String>> {
+        let Self { scatter, ctx, range_ns, limits, .. } = self;
         match filter.language {
-            Language::PromQl => self.of_promql(filter, set).await,
+            Language::PromQl => self.of_promql(filter, set).await?,
             Language::LogQl => {
                 let range_ns = (range_ns.0.max(limits.oldest_line_ns), range_ns.1);
                 match logql::parse(&filter.query)? {
                     logql::ast::Expr::Log(log) => {
-                        logql::engine::values(scatter, ctx, (filter, &log), range_ns, set).await
+                        logql::engine::values(scatter, ctx, (filter, &log), range_ns, set).await?
                     }
-                    logql::ast::Expr::Metric(expr) => self.of_log_metrics(filter, &expr, range_ns, set).await,
+                    logql::ast::Expr::Metric(expr) => self.of_log_metrics(filter, &expr, range_ns, set).await?,
                 }
             }
-            Language::TraceQl if has_span_metrics(&filter.query)? => self.of_span_metrics(filter, set).await,
-            Language::TraceQl => traceql::engine::values(scatter, ctx, filter, *range_ns, set).await,
+            Language::TraceQl if has_span_metrics(&filter.query)? => self.of_span_metrics(filter, set).await?,
+            Language::TraceQl => return traceql::engine::values(scatter, ctx, filter, *range_ns, set).await,
         }
+        Ok(None)
     }
 }
 
@@ -136,12 +151,17 @@ struct WithSets {
     behind: Arc<dyn Scatter>,
     filters: Vec<Filter>,
     encoded: Bytes,
+    /// Warnings of the inner queries.
+    notes: Vec<String>,
 }
 
 impl Scatter for WithSets {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         match memory::hold(&ctx.memory, [&fragment.payload[..], &self.encoded].concat().into()) {
-            Ok(payload) => self.behind.scatter(ctx, Fragment { payload, ..fragment }),
+            Ok(payload) => {
+                let notes: Vec<Result<Item>> = self.notes.iter().map(|note| Ok(Item::Note(note.clone()))).collect();
+                stream::iter(notes).chain(self.behind.scatter(ctx, Fragment { payload, ..fragment })).boxed()
+            }
             Err(exceeded) => stream::iter([Err(exceeded.into())]).boxed(),
         }
     }

@@ -12,6 +12,7 @@ pub mod filter;
 pub(crate) mod filters;
 pub(crate) mod fragment;
 mod keeping;
+mod large;
 mod legacy;
 pub(crate) mod lenient;
 mod lexer;
@@ -32,13 +33,14 @@ mod zipkin;
 mod tests;
 
 pub use engine::{
-    Exemplar, INTRINSIC_TAGS, MetricsAnswer, MetricsRequest, MetricsSeries, OnSlice, metrics, metrics_in_slices,
-    search, search_in_slices, tag_values, tag_values_v1, tags, tags_v1, trace_by_id,
+    Exemplar, INTRINSIC_TAGS, MetricsAnswer, MetricsRequest, MetricsSeries, OnSlice, count_trace, first_series,
+    metrics, metrics_in_slices, search, search_in_slices, tag_values, tag_values_v1, tags, tags_v1, trace_by_id,
+    trace_with_filter,
 };
 pub use filter::{Around, FilteredTrace, TraceFilter};
 pub use filters::refuse_filters;
 pub use keeping::{check_keep_rule, estimate_keeping, keep_fragment};
 pub use model::{
     ROOT_MISSING, ScopeTags, SearchAnswer, SearchMetrics, SearchQuery, SearchRequest, ServiceStats, SpanHit, SpanRow,
-    SpanSetHit, SpanStream, TagScope, TagType, TagValue, TagValuesAnswer, TagsAnswer, TraceAnswer, TraceHit,
+    SpanSetHit, SpanStream, TagScope, TagType, TagValue, TagValuesAnswer, TagsAnswer, TraceAnswer, TraceHit, TraceSize,
 };

@@ -63,8 +63,8 @@ pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
 pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamClass, StreamSelector};
 pub use slices::Slice;
 pub use spans::{
-    EventColumns, Joiner, Parent, Place, SpanChunk, SpanChunks, SpanKey, TraceEntry, TraceId, TraceScan, TraceTable,
-    Tree, link_parents,
+    EventColumns, Joiner, Parent, Place, SpanChunk, SpanChunks, SpanKey, TraceEntry, TraceId, TracePieces, TraceScan,
+    TraceTable, Tree, joined_spans_max, link_parents,
 };
 pub use stream::{StreamInfo, StreamRef, StreamStats};
 pub use templates::{Template, Templates};

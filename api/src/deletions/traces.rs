@@ -89,7 +89,7 @@ pub(super) async fn search(
     Ok(matches)
 }
 
-/// Reads each trace whole, and leaves out the ids without spans.
+/// Counts the spans of each trace, and leaves out the ids without spans.
 pub(super) async fn look_up(
     scatter: &Arc<dyn Scatter>,
     both: Both<'_>,
@@ -98,12 +98,13 @@ pub(super) async fn look_up(
     let mut matches = Matches::new();
     for side in [0_usize, 1] {
         let Some(ctx) = both[side] else { break };
-        let lookup = |id: [u8; 16]| async move { (id, traceql::trace_by_id(scatter, ctx, id).await) };
+        let lookup = |id: [u8; 16]| async move { (id, traceql::count_trace(scatter, ctx, id).await) };
         let mut answers = stream::iter(ids.clone()).map(lookup).buffer_unordered(LOOKUPS_AT_ONCE);
         while let Some((id, answer)) = answers.next().await {
-            for span in answer?.spans {
-                matches.spans.entry(id).or_default()[side] += 1;
-                matches.widen((span.time_ns, span.time_ns));
+            let size = answer?;
+            if size.spans > 0 {
+                matches.spans.entry(id).or_default()[side] = size.spans;
+                matches.widen((size.first_ns, size.last_ns));
             }
         }
     }

@@ -33,18 +33,18 @@ pub(super) async fn get(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
     }
     let summary = off_thread(&ctx, move || {
         let _held = (found.held, ctx.memory.charge((found.spans.len() * NODE_BYTES) as u64)?);
-        Ok(summarise(Answer::new(&warnings), &found.spans))
+        Ok(summarise(Answer::new(&warnings), &found.spans, found.spans_total as usize))
     });
     Ok(summary.await?)
 }
 
-/// Takes at least one span, sorted by start.
-fn summarise(mut answer: Answer, spans: &[SpanRow]) -> Answer {
+/// Takes at least one span, sorted by start. They may be a part of a trace with `total` spans.
+fn summarise(mut answer: Answer, spans: &[SpanRow], total: usize) -> Answer {
     let nodes = tree::build(spans);
     let start_ns = spans[0].time_ns;
     answer.set("start", time_ns(start_ns));
     answer.set("duration_ms", spans.iter().map(|span| span.end_ns().saturating_sub(start_ns)).max().map(milliseconds));
-    answer.set("spans_total", spans.len());
+    answer.set("spans_total", total);
     answer.set("spans_failed", nodes.iter().filter(|node| node.has_failed).count());
     // Each resource is listed once, and its first span pays for it.
     let ranked = tree::rank(&nodes);
@@ -73,7 +73,7 @@ fn summarise(mut answer: Answer, spans: &[SpanRow]) -> Answer {
         chosen.iter_mut().map(|(pair, _)| pair[1].take()).filter(Value::is_object).collect::<Value>(),
     );
     chosen.sort_by_key(|(_, index)| nodes[*index].position);
-    answer.set_part("spans", chosen.iter_mut().map(|(pair, _)| pair[0].take()).collect(), spans.len(), ADVICE);
+    answer.set_part("spans", chosen.iter_mut().map(|(pair, _)| pair[0].take()).collect(), total, ADVICE);
     answer
 }
 

@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, Key
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::{Event, Link, SpanKind};
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 
 use crate::text::json::{push_json_list, push_json_str};
 
@@ -116,18 +116,7 @@ pub(super) fn push_double(out: &mut String, v: f64) {
     }
 }
 
-/// A list of ResourceSpans under its name, left out when empty.
-pub(super) fn push_resource_spans(m: &mut Message<'_>, name: &str, groups: &[ResourceSpans]) {
-    m.list(name, groups, |out, group| {
-        let mut m = Message::open(out);
-        push_resource(m.field("resource"), group.resource.as_ref());
-        m.list("scopeSpans", &group.scope_spans, push_scope_spans);
-        m.text("schemaUrl", &group.schema_url);
-        m.close();
-    });
-}
-
-fn push_resource(out: &mut String, resource: Option<&Resource>) {
+pub(super) fn push_resource(out: &mut String, resource: Option<&Resource>) {
     let mut m = Message::open(out);
     if let Some(r) = resource {
         m.list("attributes", &r.attributes, push_pair);
@@ -136,15 +125,7 @@ fn push_resource(out: &mut String, resource: Option<&Resource>) {
     m.close();
 }
 
-fn push_scope_spans(out: &mut String, group: &ScopeSpans) {
-    let mut m = Message::open(out);
-    push_scope(m.field("scope"), group.scope.as_ref());
-    m.list("spans", &group.spans, push_span);
-    m.text("schemaUrl", &group.schema_url);
-    m.close();
-}
-
-fn push_scope(out: &mut String, scope: Option<&InstrumentationScope>) {
+pub(super) fn push_scope(out: &mut String, scope: Option<&InstrumentationScope>) {
     let mut m = Message::open(out);
     if let Some(s) = scope {
         m.text("name", &s.name);
@@ -155,7 +136,7 @@ fn push_scope(out: &mut String, scope: Option<&InstrumentationScope>) {
     m.close();
 }
 
-fn push_span(out: &mut String, span: &Span) {
+pub(super) fn push_span(out: &mut String, span: &Span) {
     let mut m = Message::open(out);
     m.bytes("traceId", &span.trace_id);
     m.bytes("spanId", &span.span_id);

@@ -1,12 +1,15 @@
 //! `/api/metrics/query_range` and `/api/metrics/query`, and their gRPC messages.
+use std::sync::Arc;
+
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use trine_query::fragment::Language;
 use trine_query::go::duration;
 use trine_query::promql::format_duration_ms;
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::traceql::{self, Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries};
 use trine_store::model::{Signal, Value};
 
+use super::accept::Accept;
 use super::json::{Message, push_double, push_pair};
 use super::otlp::pair_of;
 use super::search::jobs_of;
@@ -167,7 +170,9 @@ pub(crate) async fn run(
     let request = asked.request(call.api.limits_of(&call.tenant).traces_metrics_range_ms)?;
     call.note(Language::TraceQl, &request.query);
     let mut watched = Watched::span_metrics(&ctx.tenant, &request, call.api.config().slow_query_ms);
-    let mut answer = traceql::metrics(&call.scatter(), ctx, &request).await?;
+    let scatter = call.scatter();
+    let outcome = traceql::metrics(&scatter, ctx, &request).await;
+    let mut answer = or_first_series(outcome, &scatter, ctx, &request).await?;
     let end_ns = request.start_ns.saturating_add(request.step_ns.saturating_mul(request.count.into()));
     call.note_dropped(&request.query, (request.start_ns, end_ns), &mut answer.completeness);
     answer.completeness.notes.extend(kept::uncounted(&call.api, &call.tenant, Signal::Traces, request.start_ns));
@@ -175,16 +180,38 @@ pub(crate) async fn run(
     Ok((request, answer))
 }
 
+/// Asks for the first series instead, if all of them or their text exceed the query's memory.
+pub(super) async fn or_first_series(
+    outcome: trine_query::Result<MetricsAnswer>,
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    request: &MetricsRequest,
+) -> trine_query::Result<MetricsAnswer> {
+    let outcome = outcome.and_then(|answer| {
+        drop(search::rendering(ctx, answer.held.as_deref())?);
+        Ok(answer)
+    });
+    match outcome {
+        Ok(answer) => Ok(answer),
+        Err(error) => traceql::first_series(scatter, ctx, request, error).await,
+    }
+}
+
 async fn answer(call: Call, is_range: bool) -> Outcome {
     let ctx = call.context(None);
-    let (request, answer) = run(&call, &ctx, is_range).await?;
-    let _rendering = search::rendering(&ctx, answer.held.as_deref())?;
-    let text = if is_range {
-        json_of_range(&range_message(&answer, request.series_max))
-    } else {
-        json_of_instant(&instant_message(&answer, request.series_max))
-    };
-    Ok(reply::complete(reply::charged(&ctx.memory, "application/json", text)?, &answer.completeness))
+    let (request, mut answer) = run(&call, &ctx, is_range).await?;
+    let rendering = search::rendering(&ctx, answer.held.as_deref())?;
+    let completeness = answer.completeness.clone();
+    let reply = search::render(&ctx, Accept::Json, answer.held.take(), move || {
+        let _rendering = rendering;
+        let text = if is_range {
+            json_of_range(&range_message(&answer, request.series_max))
+        } else {
+            json_of_instant(&instant_message(&answer, request.series_max))
+        };
+        Ok(text.into_bytes())
+    });
+    Ok(reply::complete(reply.await?, &completeness))
 }
 
 fn labels_of(series: &MetricsSeries) -> Vec<KeyValue> {

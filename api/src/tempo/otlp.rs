@@ -1,14 +1,14 @@
 //! Spans as they are stored, back in OTLP's shape.
+use hashbrown::HashMap;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 use trine_query::traceql::{SpanRow, SpanStream};
+use trine_query::{Error, Result};
 use trine_store::model::events::{decode_events, decode_links};
-use trine_store::model::{Attr, Scope, Value, intrinsic};
-
-use crate::error::ApiError;
+use trine_store::model::{Attr, Attrs, AttrsBuilder, Scope, Value, intrinsic};
 
 /// A value in OTLP's form.
 pub(super) fn any_of(value: &Value) -> AnyValue {
@@ -48,32 +48,28 @@ fn count(value: Option<&Value>) -> u32 {
     u32::try_from(number(value)).unwrap_or(0)
 }
 
-/// Spans grouped by resource and scope, each group where its first span is. Resource, scope and status are always present,
-/// since readers dereference them.
-pub(super) fn resource_spans(spans: &[SpanRow]) -> Result<Vec<ResourceSpans>, ApiError> {
-    let mut out: Vec<(Vec<&Attr>, ResourceSpans, Vec<&SpanStream>)> = Vec::new();
+/// The spans of one resource by scope. No list is empty.
+pub(super) type Scopes<'a> = Vec<Vec<&'a SpanRow>>;
+
+/// Spans grouped by resource and scope, each group where its first span is.
+pub(super) fn by_resource(spans: &[SpanRow]) -> Vec<Scopes<'_>> {
+    let mut groups: Vec<Scopes<'_>> = Vec::new();
+    let mut resources: HashMap<Attrs, usize> = HashMap::new();
+    let mut places: HashMap<&Attrs, (usize, usize)> = HashMap::new();
     for span in spans {
-        let resource: Vec<&Attr> = span.stream.attrs.iter().filter(|a| is_resource(a)).collect();
-        let at = match out.iter().position(|(r, ..)| *r == resource) {
-            Some(at) => at,
-            None => {
-                let group = new_resource(&span.stream);
-                out.push((resource, group, Vec::new()));
-                out.len() - 1
+        let (resource, scope) = *places.entry(&span.stream.key).or_insert_with(|| {
+            let mut key = AttrsBuilder::default();
+            for attr in span.stream.attrs.iter().filter(|attr| is_resource(attr)) {
+                key.push(attr.scope, &attr.key, &attr.value);
             }
-        };
-        let (_, group, streams) = &mut out[at];
-        let scope = match streams.iter().position(|s| s.key == span.stream.key) {
-            Some(scope) => scope,
-            None => {
-                streams.push(&span.stream);
-                group.scope_spans.push(new_scope(&span.stream));
-                streams.len() - 1
-            }
-        };
-        group.scope_spans[scope].spans.push(span_of(span)?);
+            let resource = *resources.entry(key.build()).or_insert(groups.len());
+            groups.resize_with(resources.len(), Vec::new);
+            groups[resource].push(Vec::new());
+            (resource, groups[resource].len() - 1)
+        });
+        groups[resource][scope].push(span);
     }
-    Ok(out.into_iter().map(|(_, group, _)| group).collect())
+    groups
 }
 
 fn is_resource(attr: &Attr) -> bool {
@@ -81,7 +77,8 @@ fn is_resource(attr: &Attr) -> bool {
     attr.scope == Scope::Resource || (attr.scope == Scope::Intrinsic && INTRINSICS.contains(&attr.key.as_str()))
 }
 
-fn new_resource(stream: &SpanStream) -> ResourceSpans {
+/// A group without spans. Resource, scope and status are always present, because readers dereference them.
+pub(super) fn new_resource(stream: &SpanStream) -> ResourceSpans {
     let own = |key| stream.get(Scope::Intrinsic, key);
     ResourceSpans {
         resource: Some(Resource {
@@ -94,7 +91,7 @@ fn new_resource(stream: &SpanStream) -> ResourceSpans {
     }
 }
 
-fn new_scope(stream: &SpanStream) -> ScopeSpans {
+pub(super) fn new_scope(stream: &SpanStream) -> ScopeSpans {
     let own = |key| stream.get(Scope::Intrinsic, key);
     ScopeSpans {
         scope: Some(InstrumentationScope {
@@ -108,7 +105,7 @@ fn new_scope(stream: &SpanStream) -> ScopeSpans {
     }
 }
 
-fn span_of(row: &SpanRow) -> Result<Span, ApiError> {
+pub(super) fn span_of(row: &SpanRow) -> Result<Span> {
     let own = |key| row.intrinsic(key);
     let start = row.time_ns as u64;
     Ok(Span {
@@ -134,11 +131,11 @@ fn span_of(row: &SpanRow) -> Result<Span, ApiError> {
     })
 }
 
-fn corrupt(error: trine_store::codec::Error) -> ApiError {
-    ApiError::Internal(format!("corrupt span: {error}"))
+fn corrupt(error: trine_store::codec::Error) -> Error {
+    Error::Corrupt { what: "span", reason: error.to_string() }
 }
 
-fn events_of(bytes: &[u8]) -> Result<Vec<Event>, ApiError> {
+fn events_of(bytes: &[u8]) -> Result<Vec<Event>> {
     let event = |e: trine_store::model::events::Event| Event {
         time_unix_nano: e.time_ns as u64,
         name: e.name,
@@ -148,7 +145,7 @@ fn events_of(bytes: &[u8]) -> Result<Vec<Event>, ApiError> {
     Ok(decode_events(bytes).map_err(corrupt)?.into_iter().map(event).collect())
 }
 
-fn links_of(bytes: &[u8]) -> Result<Vec<Link>, ApiError> {
+fn links_of(bytes: &[u8]) -> Result<Vec<Link>> {
     let link = |l: trine_store::model::events::Link| Link {
         attributes: pairs(&l.attrs, Scope::Link),
         trace_id: l.trace_id,

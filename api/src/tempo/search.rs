@@ -1,8 +1,11 @@
 //! `/api/search` and the messages of a search answer.
+use std::sync::Arc;
+
 use prost::Message as _;
 use trine_query::fragment::Language;
 use trine_query::memory::Charge;
 use trine_query::scatter::{Completeness, QueryContext};
+use trine_query::stop::off_thread;
 use trine_query::traceql::{self, SearchAnswer, SearchQuery, SpanHit, SpanSetHit, TraceHit};
 use trine_store::model::Value;
 
@@ -36,14 +39,39 @@ fn noted_text(query: &SearchQuery) -> &str {
 /// `/api/search`.
 pub(super) async fn search(call: Call) -> Outcome {
     let ctx = call.context(None);
-    let answer = run(&call, &ctx).await?;
+    let mut answer = run(&call, &ctx).await?;
     let _rendering = rendering(&ctx, answer.held.as_deref())?;
-    let response = response_of(&answer);
-    let reply = match accept_of(&call.headers) {
-        Accept::Protobuf => reply::charged(&ctx.memory, "application/protobuf", response.encode_to_vec())?,
-        Accept::Json => reply::charged(&ctx.memory, "application/json", json_of(&response))?,
+    let (accept, completeness) = (accept_of(&call.headers), answer.completeness.clone());
+    let reply = render(&ctx, accept, answer.held.take(), move || match accept {
+        Accept::Protobuf => Ok(response_of(&answer).encode_to_vec()),
+        Accept::Json => Ok(json_of(&response_of(&answer)).into_bytes()),
+    });
+    Ok(reply::complete(reply.await?, &completeness))
+}
+
+/// An answer up to this weight is rendered within a few ms, so it needs no other thread.
+const INLINE_BYTES_MAX: u64 = 1 << 20;
+
+/// Makes a charged reply with the body from `write`, which owns an answer of the weight `held`.
+pub(super) async fn render(
+    ctx: &QueryContext,
+    accept: Accept,
+    held: Option<Arc<Charge>>,
+    write: impl FnOnce() -> trine_query::Result<Vec<u8>> + Send + 'static,
+) -> Outcome {
+    let is_small = held.as_deref().map_or(0, Charge::bytes) <= INLINE_BYTES_MAX;
+    let job = move || -> trine_query::Result<Vec<u8>> {
+        let _held = held;
+        let mut body = write()?;
+        body.shrink_to_fit();
+        Ok(body)
     };
-    Ok(reply::complete(reply, &answer.completeness))
+    let body = if is_small { job()? } else { off_thread(ctx, job).await? };
+    let content_type = match accept {
+        Accept::Protobuf => "application/protobuf",
+        Accept::Json => "application/json",
+    };
+    reply::charged(&ctx.memory, content_type, body)
 }
 
 /// What an answer's message and its text weigh while they are made, in weights of the answer.
@@ -67,7 +95,11 @@ pub(super) fn response_of(answer: &SearchAnswer) -> pb::SearchResponse {
         inspected_spans: m.inspected_spans,
         ..pb::SearchMetrics::default()
     };
-    pb::SearchResponse { traces: answer.traces.iter().map(trace_of).collect(), metrics: Some(metrics) }
+    pb::SearchResponse {
+        traces: answer.traces.iter().map(trace_of).collect(),
+        metrics: Some(metrics),
+        warnings: answer.completeness.notes.clone(),
+    }
 }
 
 /// Shards that answered, and all.

@@ -159,9 +159,12 @@ impl Querier {
             search::rendering(ctx, answer.held.as_deref()).map(|held| (render(answer, request.series_max), held))
         };
         let mut report = |done, part: &MetricsAnswer| message(part).map(|update| pending.add(done, update));
-        let mut answer = listed
-            .run(traceql::metrics_in_slices(&scatter_of(&self.0, &ctx.tenant), ctx, &request, &mut report))
-            .await?;
+        let scatter = scatter_of(&self.0, &ctx.tenant);
+        let query = async {
+            let outcome = traceql::metrics_in_slices(&scatter, ctx, &request, &mut report).await;
+            metrics::or_first_series(outcome, &scatter, ctx, &request).await
+        };
+        let mut answer = listed.run(query).await?;
         answer.completeness.notes.extend(kept::uncounted(&self.0, &ctx.tenant, Signal::Traces, request.start_ns));
         watched.inspected(answer.metrics, answer.series.len());
         Ok(message(&answer)?)

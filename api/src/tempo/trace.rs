@@ -1,15 +1,16 @@
 //! Trace by id, in both versions.
 use http::StatusCode;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, TracesData};
+use prost::Message as _;
 use trine_query::scatter::QueryContext;
 use trine_query::stop::off_thread;
 use trine_query::traceql::{self, TraceAnswer};
+use trine_store::model::{Attr, Scope, Value};
 
 use super::accept::{Accept, accept_of};
-use super::json::{Message, push_resource_spans};
-use super::otlp::resource_spans;
+use super::json::Message;
 use super::params;
-use super::search::rendering;
+use super::search::render;
+use super::spans::{SpanWriter, enclose};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::reply;
@@ -20,12 +21,14 @@ const PARTIAL: i32 = 1;
 const MODES: [&str; 4] = ["all", "ingesters", "blocks", "external"];
 /// Message of an answer from which a filter has dropped spans.
 const FILTERED: &str = "Trace filtered, only a subset of spans matching the filter is returned";
+/// The attribute that marks the root of a part in version 1, whose message has no status.
+const PART_ATTRIBUTE: &str = "trine.partial";
+/// Memory of a span's place in the tree that a filter builds.
+const FILTER_BYTES: u64 = 256;
 
-/// tempopb.TraceByIDResponse.
+/// tempopb.TraceByIDResponse without its field 1, the trace.
 #[derive(Clone, PartialEq, prost::Message)]
 struct TraceByIdResponse {
-    #[prost(message, optional, tag = "1")]
-    trace: Option<TracesData>,
     #[prost(message, optional, tag = "2")]
     metrics: Option<TraceByIdMetrics>,
     #[prost(int32, tag = "3")]
@@ -40,7 +43,7 @@ struct TraceByIdMetrics {
     inspected_bytes: u64,
 }
 
-async fn find(call: &Call, ctx: &QueryContext) -> Result<TraceAnswer, ApiError> {
+async fn find(call: &Call, ctx: &QueryContext, filter: &str) -> Result<TraceAnswer, ApiError> {
     let id = params::trace_id(call.path("id"))?;
     let second = |name: &str| -> Result<Option<u32>, ApiError> {
         let wrong = |text: &str| {
@@ -60,13 +63,21 @@ async fn find(call: &Call, ctx: &QueryContext) -> Result<TraceAnswer, ApiError> 
         let text = format!("http parameter start must be before end. received start={start} end={end}");
         return Err(ApiError::BadRequest(text));
     }
-    Ok(traceql::trace_by_id(&call.scatter_with_kept(), ctx, id).await?)
+    let answer = traceql::trace_with_filter(&call.scatter_with_kept(), ctx, id, filter).await?;
+    if ctx.strict && answer.part.is_some() {
+        return Err(ApiError::Limit(format!(
+            "trace {} has {} spans, which exceed the memory of a query; give the nodes more memory, or ask without X-Trine-Strict for a part",
+            hex::encode(id),
+            answer.spans_total
+        )));
+    }
+    Ok(answer)
 }
 
 /// `/api/traces/{id}`: 404 with an empty body when there is none.
 pub(super) async fn v1(call: Call) -> Outcome {
     let ctx = call.context(None);
-    let answer = find(&call, &ctx).await?;
+    let mut answer = find(&call, &ctx, "").await?;
     let missing = answer.completeness.warnings();
     if answer.spans.is_empty() {
         // Without all shards nobody can say that there is no such trace.
@@ -75,13 +86,24 @@ pub(super) async fn v1(call: Call) -> Outcome {
             None => Ok(reply::complete(reply::empty(StatusCode::NOT_FOUND), &answer.completeness)),
         };
     }
-    let _rendering = rendering(&ctx, answer.held.as_deref())?;
-    let groups = resource_spans(&answer.spans)?;
-    let reply = match accept_of(&call.headers) {
-        Accept::Protobuf => protobuf(&ctx, &TracesData { resource_spans: groups })?,
-        Accept::Json => reply::charged(&ctx.memory, "application/json", json_v1(&groups))?,
-    };
-    Ok(reply::complete(reply, &answer.completeness))
+    if let Some(warning) = answer.part.take() {
+        let root = answer.spans.iter().position(|span| span.parent_span_id().is_empty()).unwrap_or(0);
+        let mark = Attr { scope: Scope::Record, key: PART_ATTRIBUTE.to_owned(), value: Value::Str(warning) };
+        answer.spans[root].attrs.push(mark);
+    }
+    let completeness = std::mem::take(&mut answer.completeness);
+    let (accept, mut writer) = (accept_of(&call.headers), SpanWriter::new(&ctx));
+    let reply = render(&ctx, accept, answer.held.take(), move || match accept {
+        Accept::Protobuf => writer.protobuf(&answer.spans),
+        Accept::Json => {
+            let mut out = String::new();
+            let mut m = Message::open(&mut out);
+            writer.json(&mut m, "batches", &answer.spans)?;
+            m.close();
+            Ok(out.into_bytes())
+        }
+    });
+    Ok(reply::complete(reply.await?, &completeness))
 }
 
 /// `/api/v2/traces/{id}`: the trace is there but empty when there is none.
@@ -91,82 +113,71 @@ pub(super) async fn v2(call: Call) -> Outcome {
         traceql::refuse_filters(query, "the lookup of one trace")?;
     }
     let ctx = call.context(None);
-    let mut answer = find(&call, &ctx).await?;
+    let mut answer = find(&call, &ctx, call.params.get("q").unwrap_or_default()).await?;
     let mut reasons = answer.completeness.warnings();
     if let Some(filter) = filter {
         let spans = std::mem::take(&mut answer.spans);
+        let _tree = ctx.memory.charge(spans.len() as u64 * FILTER_BYTES).map_err(trine_query::Error::from)?;
         let filtered = off_thread(&ctx, move || filter.apply(spans)).await?;
         answer.spans = filtered.spans;
         reasons.extend(filtered.is_partial.then(|| FILTERED.to_owned()));
     }
-    let _rendering = rendering(&ctx, answer.held.as_deref())?;
-    let groups = resource_spans(&answer.spans)?;
-    let message = reasons.join("; ");
-    let reply = match accept_of(&call.headers) {
-        Accept::Protobuf => {
-            let message = TraceByIdResponse {
-                trace: Some(TracesData { resource_spans: groups }),
-                metrics: Some(TraceByIdMetrics { inspected_bytes: answer.metrics.inspected_bytes }),
-                status: if message.is_empty() { 0 } else { PARTIAL },
-                message,
-            };
-            protobuf(&ctx, &message)?
-        }
-        Accept::Json => {
-            let text = json_v2(&groups, answer.metrics.inspected_bytes, &message);
-            reply::charged(&ctx.memory, "application/json", text)?
-        }
+    let completeness = std::mem::take(&mut answer.completeness);
+    let (accept, writer) = (accept_of(&call.headers), SpanWriter::new(&ctx));
+    let reply = render(&ctx, accept, answer.held.take(), move || match accept {
+        Accept::Protobuf => protobuf_v2(writer, &answer, reasons.join("; ")),
+        Accept::Json => json_v2(writer, &answer, &reasons.join("; ")),
+    });
+    Ok(reply::complete(reply.await?, &completeness))
+}
+
+fn protobuf_v2(mut writer: SpanWriter, answer: &TraceAnswer, message: String) -> trine_query::Result<Vec<u8>> {
+    let mut out = writer.protobuf(&answer.spans)?;
+    enclose(&mut out, 0, 1);
+    let rest = TraceByIdResponse {
+        metrics: Some(TraceByIdMetrics { inspected_bytes: answer.metrics.inspected_bytes }),
+        status: if message.is_empty() { 0 } else { PARTIAL },
+        message,
     };
-    Ok(reply::complete(reply, &answer.completeness))
+    out.extend(rest.encode_to_vec());
+    Ok(out)
 }
 
-fn protobuf(ctx: &QueryContext, message: &impl prost::Message) -> Outcome {
-    reply::charged(&ctx.memory, "application/protobuf", message.encode_to_vec())
-}
-
-fn json_v1(groups: &[ResourceSpans]) -> String {
-    let mut out = String::new();
-    let mut m = Message::open(&mut out);
-    push_resource_spans(&mut m, "batches", groups);
-    m.close();
-    out
-}
-
-fn json_v2(groups: &[ResourceSpans], inspected_bytes: u64, message: &str) -> String {
+fn json_v2(mut writer: SpanWriter, answer: &TraceAnswer, message: &str) -> trine_query::Result<Vec<u8>> {
     let mut out = String::new();
     let mut m = Message::open(&mut out);
     let mut trace = Message::open(m.field("trace"));
-    push_resource_spans(&mut trace, "resourceSpans", groups);
+    writer.json(&mut trace, "resourceSpans", &answer.spans)?;
     trace.close();
     let mut metrics = Message::open(m.field("metrics"));
-    metrics.long("inspectedBytes", inspected_bytes);
+    metrics.long("inspectedBytes", answer.metrics.inspected_bytes);
     metrics.close();
     if !message.is_empty() {
         m.text("status", "PARTIAL");
         m.text("message", message);
     }
     m.close();
-    out
+    Ok(out.into_bytes())
 }
 
 #[cfg(test)]
 mod tests {
-    use prost::Message as _;
+    use std::time::Instant;
+
+    use trine_query::memory::Account;
 
     use super::*;
 
     #[test]
     fn nothing_found_is_present_but_empty() {
-        assert_eq!(json_v2(&[], 0, ""), r#"{"trace":{},"metrics":{}}"#);
+        let writer = || SpanWriter::new(&QueryContext::new("t".into(), Instant::now(), Account::unbounded()));
+        let mut answer = TraceAnswer::default();
+        assert_eq!(json_v2(writer(), &answer, "").unwrap(), br#"{"trace":{},"metrics":{}}"#);
+        assert_eq!(protobuf_v2(writer(), &answer, String::new()).unwrap(), [0x0a, 0, 0x12, 0]);
+        answer.metrics.inspected_bytes = 7;
         assert_eq!(
-            json_v2(&[], 7, "m"),
-            r#"{"trace":{},"metrics":{"inspectedBytes":"7"},"status":"PARTIAL","message":"m"}"#
+            json_v2(writer(), &answer, "m").unwrap(),
+            br#"{"trace":{},"metrics":{"inspectedBytes":"7"},"status":"PARTIAL","message":"m"}"#
         );
-        let empty = TraceByIdResponse {
-            trace: Some(TracesData::default()),
-            metrics: Some(TraceByIdMetrics::default()),
-            ..TraceByIdResponse::default()
-        };
-        assert_eq!(empty.encode_to_vec(), [0x0a, 0, 0x12, 0]);
     }
 }

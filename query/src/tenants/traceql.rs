@@ -11,7 +11,7 @@ use self::rewrite::{is_tenant, to_stored};
 use super::{Label, ORIGINAL_LABEL, TENANT_LABEL, Texts};
 use crate::error::Result;
 use crate::traceql::ast::Field;
-use crate::traceql::fragment::{Ask, Frame, NameMessage, Pair, Request, TagValues};
+use crate::traceql::fragment::{Ask, Frame, LargeOptions, NameMessage, Pair, Request, TagValues, encode_request};
 use crate::traceql::parser::{parse, parse_field};
 use crate::traceql::wire::{decode_pairs, encode_pairs, encode_value};
 use crate::traceql::{SpanStream, TagType, TagValue, lenient};
@@ -39,7 +39,8 @@ pub(super) fn narrowed(payload: &Bytes, tenant: &str) -> Result<Option<(Bytes, L
         }
     };
     let label: Label = Box::new(move |frame, tenant| label(&frame, texts, &groups, tenant));
-    Ok(is_meant.then(|| (Request::new(ask).encode_to_vec().into(), label)))
+    let options = LargeOptions::read(payload)?;
+    Ok(is_meant.then(|| (encode_request(ask, options).into(), label)))
 }
 
 /// Lets a query be about one tenant. Returns whether it is.

@@ -8,6 +8,6 @@ mod filter;
 mod selector;
 
 pub(crate) use events::narrow_by_events;
-pub(crate) use field::{FieldColumn, attribute, is_own};
+pub(crate) use field::{FieldColumn, attribute, is_own, needs_tree};
 pub(crate) use filter::{Filter, Traces};
 pub(crate) use selector::Selector;

@@ -69,6 +69,9 @@ pub(crate) struct Series {
     /// Count for quantiles in the buckets of [`super::precise`].
     #[prost(bool, tag = "7")]
     pub(crate) is_precise: bool,
+    /// Each thread counts only its first series, this many; 0 for all. Nodes before level 4 ignore it.
+    #[prost(uint32, tag = "8")]
+    pub(crate) series_max: u32,
 }
 
 /// Partial results of one series.
@@ -196,6 +199,57 @@ pub(crate) struct Frame {
     pub(crate) metrics: Option<MetricsMessage>,
     #[prost(message, repeated, tag = "8")]
     pub(crate) series: Vec<SeriesMessage>,
+    /// Only for a request with [`LargeOptions`].
+    #[prost(message, repeated, tag = "9")]
+    pub(crate) sizes: Vec<SizeMessage>,
+}
+
+/// Follows a request, and says that the asking node reads [`Frame::sizes`]. Nodes before level 4 ignore it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct LargeOptions {
+    /// Memory that the asking node has for the spans of a lookup. With 0, the lookup only counts them.
+    #[prost(uint64, tag = "1")]
+    pub(crate) lookup_bytes: u64,
+    /// A filter `{ … }` whose spans come first in a part, or "".
+    #[prost(string, tag = "2")]
+    pub(crate) filter: String,
+}
+
+#[derive(Message)]
+struct Carried {
+    #[prost(message, optional, tag = "103")]
+    options: Option<LargeOptions>,
+}
+
+impl LargeOptions {
+    pub(crate) fn read(payload: &[u8]) -> Result<Option<Self>> {
+        Ok(Carried::decode(payload).map_err(corrupt)?.options)
+    }
+}
+
+/// Encodes a request with its options.
+pub(crate) fn encode_request(ask: Ask, options: Option<LargeOptions>) -> Vec<u8> {
+    let mut payload = Request::new(ask).encode_to_vec();
+    payload.extend(Carried { options }.encode_to_vec());
+    payload
+}
+
+/// A trace that the answer has not in full.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SizeMessage {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) id: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub(crate) spans: u64,
+    /// Earliest and latest start of a span.
+    #[prost(sint64, tag = "3")]
+    pub(crate) first_ns: i64,
+    #[prost(sint64, tag = "4")]
+    pub(crate) last_ns: i64,
+    /// Whether the query was not evaluated on the trace. Otherwise the answer lists only some of its spans.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_skipped: bool,
 }
 
 /// A span as it is kept.
@@ -333,6 +387,17 @@ impl Frame {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_fields_for_large_traces_have_their_format() {
+        let fixture: &[u8] = b"\x08\x01\x12\x01\x07\xba\x06\x06\x08\x09\x12\x02{}";
+        let options = Some(LargeOptions { lookup_bytes: 9, filter: "{}".to_owned() });
+        assert_eq!(LargeOptions::read(fixture).unwrap(), options);
+        assert_eq!(encode_request(Request::read(fixture).unwrap(), options), fixture);
+        let size = SizeMessage { id: vec![7], spans: 3, first_ns: 1, last_ns: 2, is_skipped: true };
+        assert_eq!(Frame::read(b"\x08\x01\x4a\x0b\x0a\x01\x07\x10\x03\x18\x02\x20\x04\x28\x01").unwrap().sizes, [size]);
+        assert_eq!(Series { series_max: 5, ..Series::default() }.encode_to_vec(), b"\x40\x05");
+    }
 
     #[test]
     fn a_request_for_values_has_its_format() {

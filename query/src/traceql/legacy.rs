@@ -35,11 +35,19 @@ pub(crate) struct TagMatch {
 impl TagMatch {
     /// The trace, without span sets, if it matches.
     pub(crate) fn evaluate(&self, trace: &Trace) -> Option<TraceHit> {
-        let duration_ns = trace.duration_ns();
-        let fits = self.min_duration_ns.is_none_or(|min| duration_ns >= min)
-            && self.max_duration_ns.is_none_or(|max| duration_ns <= max)
-            && self.tags.iter().all(|(key, value)| has_tag(trace, key, value));
+        let fits = self.allows(trace.duration_ns()) && self.tags.iter().all(|(key, value)| has_tag(trace, key, value));
         fits.then(|| hit(trace, Vec::new()))
+    }
+
+    /// Whether a trace of this duration may match.
+    pub(crate) fn allows(&self, duration_ns: i64) -> bool {
+        self.min_duration_ns.is_none_or(|min| duration_ns >= min)
+            && self.max_duration_ns.is_none_or(|max| duration_ns <= max)
+    }
+
+    /// Removes the tags that some spans of a trace have.
+    pub(crate) fn remove_found(&mut self, spans: &Trace) {
+        self.tags.retain(|(key, value)| !has_tag(spans, key, value));
     }
 
     /// A pipeline that every match passes, and that reads the attributes of all tags.

@@ -2,6 +2,7 @@
 mod chunks;
 mod frames;
 mod keep;
+mod lookup;
 mod search;
 mod series;
 mod tags;
@@ -16,7 +17,7 @@ use trine_store::shard::ShardView;
 use crate::error::{Error, Result};
 use crate::fragment::{Fragment, FragmentLimits, Sink};
 use crate::traceql::eval::pipeline::searched;
-use crate::traceql::fragment::{Ask, Bounds, Request};
+use crate::traceql::fragment::{Ask, Bounds, LargeOptions, Request};
 use crate::traceql::legacy::TagMatch;
 use crate::traceql::parser::parse;
 use crate::traceql::source::Range;
@@ -32,14 +33,14 @@ pub(crate) fn run(
     sink: &mut Sink<'_>,
 ) -> Result<()> {
     let shards = Shards { tenant, views: shards };
-    let mut frames = Frames::new(limits, sink);
+    let mut frames = Frames::new(limits, LargeOptions::read(&fragment.payload)?, sink);
     match Request::read(&fragment.payload)? {
         Ask::Trace(id) => {
             let id = id.try_into().map_err(|_| Error::Corrupt {
                 what: "TraceQL message",
                 reason: "trace id of the wrong length".to_owned(),
             })?;
-            search::trace(&id, shards, &mut frames)?;
+            lookup::trace(id, shards, &mut frames)?;
         }
         Ask::Search(ask) => {
             search::search(searched(&parse(&ask.query)?.bound(&limits.sets)?)?, None, ask.bounds, shards, &mut frames)?

@@ -142,11 +142,33 @@ fn value_bytes(value: &Value) -> usize {
     }
 }
 
-/// A whole trace. No spans: the trace is not known (or the shard that may know it is missing, see `completeness`).
+/// The number of a trace's spans, and their earliest and latest start in Unix ns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TraceSize {
+    pub spans: u64,
+    pub first_ns: i64,
+    pub last_ns: i64,
+}
+
+impl TraceSize {
+    pub(crate) const EMPTY: Self = Self { spans: 0, first_ns: i64::MAX, last_ns: i64::MIN };
+
+    /// Counts a span with this start.
+    pub(crate) fn count(&mut self, time_ns: i64) {
+        *self =
+            Self { spans: self.spans + 1, first_ns: self.first_ns.min(time_ns), last_ns: self.last_ns.max(time_ns) };
+    }
+}
+
+/// A trace, or a part of a large one. No spans: the trace is not known (or the shard that may know it is missing, see `completeness`).
 #[derive(Clone, Debug, Default)]
 pub struct TraceAnswer {
     /// Each (span id, kind) once, by start time then span id.
     pub spans: Vec<SpanRow>,
+    /// Spans of the whole trace.
+    pub spans_total: u64,
+    /// The warning that `spans` is only a part. `completeness` has it too.
+    pub part: Option<String>,
     pub metrics: SearchMetrics,
     pub completeness: Completeness,
     /// What `spans` weighs; kept until the answer has been rendered.
@@ -240,7 +262,7 @@ impl TraceHit {
 }
 
 impl SpanSetHit {
-    fn weight(&self) -> u64 {
+    pub(crate) fn weight(&self) -> u64 {
         let pairs = |attrs: &[(String, Value)]| -> u64 {
             attrs.iter().map(|(k, v)| (k.len() + value_bytes(v)) as u64 + PAIR_BYTES).sum()
         };

@@ -6,8 +6,8 @@ use hashbrown::HashMap;
 use trine_store::model::{Scope, intrinsic};
 use trine_store::rows::{Joiner, Row, RowBatch, StreamInfo, TraceId};
 
-use crate::error::Result;
-use crate::memory::{Account, Charge};
+use crate::error::{Error, Result};
+use crate::memory::{Account, Charge, Exceeded};
 use crate::traceql::eval::Plan;
 use crate::traceql::model::{SearchMetrics, SpanRow, SpanStream};
 use crate::traceql::trace::Trace;
@@ -81,8 +81,18 @@ impl SpanReader {
 
     /// The same for all spans of a trace.
     pub(crate) fn assemble(&mut self, rows: &RowBatch, id: TraceId, plan: &Plan) -> Result<Option<(Trace, Charge)>> {
-        let (spans, mut held) = self.copy(rows.rows(), &plan.columns)?;
-        held.add(spans.len() as u64 * plan.span_bytes())?;
+        let mut held = self.held.account().open();
+        let mut spans = Vec::new();
+        let plan_bytes = plan.span_bytes();
+        for row in rows.rows() {
+            let span = self.span(row, &plan.columns)?;
+            held.add(span_bytes(&span) + plan_bytes)?;
+            // The other threads of the query would fail if this one filled the account.
+            if held.bytes() > held.account().bytes_max() / 4 {
+                return Err(too_large(held.account()));
+            }
+            spans.push(span);
+        }
         self.metrics.inspected_traces += 1;
         Ok(Trace::assemble(id, spans, plan.needs)?.map(|trace| (trace, held)))
     }
@@ -96,16 +106,22 @@ impl SpanReader {
         let mut held = self.held.account().open();
         let mut spans = Vec::new();
         for row in rows {
-            let attrs = row.attrs_of(&|scope, key| columns.has(scope, key))?;
-            let span = SpanRow { stream: self.stream(row.stream())?, time_ns: row.time_ns(), attrs };
+            let span = self.span(row, columns)?;
             held.add(span_bytes(&span))?;
-            self.metrics.inspected_bytes += span.bytes_len() as u64;
             spans.push(span);
         }
         Ok((spans, held))
     }
 
-    fn stream(&mut self, info: &StreamInfo) -> Result<Arc<SpanStream>> {
+    /// Copies some columns of one span. The caller charges it.
+    pub(crate) fn span(&mut self, row: Row<'_>, columns: &Columns) -> Result<SpanRow> {
+        let attrs = row.attrs_of(&|scope, key| columns.has(scope, key))?;
+        let span = SpanRow { stream: self.stream(row.stream())?, time_ns: row.time_ns(), attrs };
+        self.metrics.inspected_bytes += span.bytes_len() as u64;
+        Ok(span)
+    }
+
+    pub(crate) fn stream(&mut self, info: &StreamInfo) -> Result<Arc<SpanStream>> {
         if let Some(known) = self.streams.get(&info.hash()).filter(|known| known.key.as_bytes() == info.key()) {
             return Ok(known.clone());
         }
@@ -113,11 +129,44 @@ impl SpanReader {
             self.streams.clear();
             self.held.set(0)?;
         }
-        self.held.add(STREAM_FACTOR * info.key().len() as u64 + SPAN_BYTES)?;
+        self.held.add(stream_bytes(info.key()))?;
         let stream = Arc::new(SpanStream::decode(info.key())?);
         self.streams.insert(info.hash(), stream.clone());
         Ok(stream)
     }
+}
+
+/// The error for a trace that a query cannot hold.
+pub(crate) fn too_large(memory: &Account) -> Error {
+    Error::Memory(Exceeded::Query { bytes_max: memory.bytes_max() })
+}
+
+/// Returns `None` for work that exceeded the query's own memory. A full node stays an error, because a retry may pass.
+pub(crate) fn if_it_fits<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(Error::Memory(Exceeded::Query { .. } | Exceeded::Tenant { .. })) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Memory of a decoded stream.
+pub(crate) fn stream_bytes(key: &[u8]) -> u64 {
+    STREAM_FACTOR * key.len() as u64 + SPAN_BYTES
+}
+
+/// Memory of a span that is only stored, with its events and links still encoded.
+pub(crate) fn row_bytes(row: &SpanRow) -> u64 {
+    row.bytes_len() as u64 + (row.attrs.len() as u64 + 1) * ATTR_BYTES
+}
+
+/// Memory that a span takes in a lookup: its row, and its frame or its text.
+pub(crate) fn lookup_bytes(row: &SpanRow) -> u64 {
+    row_bytes(row) + 2 * row.bytes_len() as u64
+}
+
+/// Max sum of [`lookup_bytes`] and [`stream_bytes`] in the answer of a lookup.
+pub(crate) fn lookup_bytes_max(memory: &Account) -> u64 {
+    memory.bytes_max() / 4 * 3
 }
 
 /// Bytes of the decoded streams that one thread remembers.

@@ -6,6 +6,7 @@ use trine_store::model::{Value, intrinsic};
 use trine_store::rows::{Parent, SpanKey, Tree, link_parents};
 
 use crate::error::{Error, Result};
+use crate::stop::Stop;
 use crate::traceql::model::{ROOT_MISSING, ServiceStats, SpanRow};
 
 /// An end may lie this far in the future, because the sender's clock may be ahead.
@@ -26,12 +27,37 @@ pub(crate) struct Span {
     pub(crate) links: Vec<Link>,
 }
 
+/// The values in which the spans of a large trace differ. Spans that agree in all other values share one [`Span`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Packed {
+    /// An id of another length stays in the shared span.
+    pub(crate) id: [u8; 8],
+    pub(crate) parent: [u8; 8],
+    pub(crate) time_ns: i64,
+    pub(crate) duration_ns: i64,
+    /// Position in [`Trace::spans`].
+    pub(crate) shared: usize,
+}
+
+impl Packed {
+    fn span_id<'a>(&'a self, shared: &'a SpanRow) -> &'a [u8] {
+        if shared.span_id().is_empty() { &self.id } else { shared.span_id() }
+    }
+
+    fn parent_id<'a>(&'a self, shared: &'a SpanRow) -> &'a [u8] {
+        if self.parent == [0; 8] { shared.parent_span_id() } else { &self.parent }
+    }
+}
+
 /// A trace with at least one span.
 #[derive(Debug)]
 pub(crate) struct Trace {
     pub(crate) id: [u8; 16],
-    /// By start, then span id, then kind.
+    /// By start, then span id, then kind. A packed trace has that order in `packed`, and its shared spans here.
     pub(crate) spans: Vec<Span>,
+    packed: Vec<Packed>,
+    /// Only a packed trace takes so long that its evaluation must be able to end early.
+    stop: Option<Stop>,
     /// The place of each span.
     pub(crate) tree: Tree,
     /// The earliest span without a parent id.
@@ -64,6 +90,31 @@ impl Trace {
         Ok(Some(Self { id, root, start_ns, end_ns, ..Self::with_parents(rows, &parents, needs)? }))
     }
 
+    /// Puts a large trace together. No span is repeated.
+    pub(crate) fn of_packed(
+        id: [u8; 16],
+        shared: Vec<SpanRow>,
+        mut packed: Vec<Packed>,
+        needs: Needs,
+        stop: &Stop,
+    ) -> Result<Self> {
+        let kinds = Vec::from_iter(shared.iter().map(SpanRow::kind));
+        packed.sort_unstable_by_key(|one| (one.time_ns, one.id, kinds[one.shared]));
+        stop.check()?;
+        let key = |one: &Packed| {
+            let row = &shared[one.shared];
+            SpanKey::new(one.span_id(row), one.parent_id(row), kinds[one.shared])
+        };
+        let mut parents = Vec::new();
+        link_parents(&Vec::from_iter(packed.iter().map(key)), &mut Vec::new(), &mut parents);
+        stop.check()?;
+        let root = packed.iter().position(|one| one.parent_id(&shared[one.shared]).is_empty());
+        let start_ns = packed.first().map_or(0, |first| first.time_ns);
+        let end_ns = packed.iter().map(|one| one.time_ns.saturating_add(one.duration_ns)).fold(start_ns, i64::max);
+        let stop = Some(stop.clone());
+        Ok(Self { id, packed, stop, root, start_ns, end_ns, ..Self::with_parents(shared, &parents, needs)? })
+    }
+
     /// Spans of any traces, to be looked at one by one: none has a parent or a child here.
     pub(crate) fn of_strangers(rows: Vec<SpanRow>, needs: Needs) -> Result<Self> {
         let parent = |row: &SpanRow| if row.parent_span_id().is_empty() { Parent::Root } else { Parent::Missing };
@@ -72,9 +123,46 @@ impl Trace {
     }
 
     fn with_parents(rows: Vec<SpanRow>, parents: &[Parent], needs: Needs) -> Result<Self> {
-        let tree = Tree::new(&(0..rows.len() as u32).collect::<Vec<_>>(), parents, [rows.len()]);
+        let tree = Tree::new(&(0..parents.len() as u32).collect::<Vec<_>>(), parents, [parents.len()]);
         let spans = rows.into_iter().map(|row| span(row, needs)).collect::<Result<_>>()?;
-        Ok(Self { id: [0; 16], spans, tree, root: None, start_ns: 0, end_ns: 0 })
+        Ok(Self { id: [0; 16], spans, packed: Vec::new(), stop: None, tree, root: None, start_ns: 0, end_ns: 0 })
+    }
+
+    pub(crate) fn span_count(&self) -> usize {
+        self.tree.places.len()
+    }
+
+    /// The span at a position. It may be shared, so its ids and times come from the methods below.
+    pub(crate) fn span(&self, position: usize) -> &Span {
+        &self.spans[self.packed.get(position).map_or(position, |one| one.shared)]
+    }
+
+    pub(crate) fn span_id(&self, position: usize) -> &[u8] {
+        let row = &self.span(position).row;
+        self.packed.get(position).map_or_else(|| row.span_id(), |one| one.span_id(row))
+    }
+
+    /// Empty on a root.
+    pub(crate) fn parent_id(&self, position: usize) -> &[u8] {
+        let row = &self.span(position).row;
+        self.packed.get(position).map_or_else(|| row.parent_span_id(), |one| one.parent_id(row))
+    }
+
+    pub(crate) fn span_start_ns(&self, position: usize) -> i64 {
+        self.packed.get(position).map_or_else(|| self.spans[position].row.time_ns, |one| one.time_ns)
+    }
+
+    pub(crate) fn span_duration_ns(&self, position: usize) -> i64 {
+        self.packed.get(position).map_or_else(|| self.spans[position].row.duration_ns(), |one| one.duration_ns)
+    }
+
+    /// Lets a loop over the spans end early. Only some positions read the clock.
+    pub(crate) fn check(&self, position: usize) -> Result<()> {
+        match &self.stop {
+            // A prime, because filters often leave every n-th span.
+            Some(stop) if position.is_multiple_of(251) => stop.check(),
+            _ => Ok(()),
+        }
     }
 
     /// Position of each span and of its parent. Parents come before their children.
@@ -88,9 +176,11 @@ impl Trace {
     /// Whether a span of the trace overlaps the closed range. A span that ends long after `now_ns` has a wrong end, which
     /// would bring it into every later search, so only its start counts.
     pub(crate) fn overlaps(&self, start_ns: i64, end_ns: i64, now_ns: i64) -> bool {
-        self.spans.iter().any(|Span { row, .. }| {
-            let has_ended = row.end_ns() <= now_ns.max(row.time_ns).saturating_add(AHEAD_NS_MAX);
-            row.time_ns <= end_ns && start_ns <= if has_ended { row.end_ns() } else { row.time_ns }
+        (0..self.span_count()).any(|position| {
+            let from_ns = self.span_start_ns(position);
+            let until_ns = from_ns.saturating_add(self.span_duration_ns(position));
+            let has_ended = until_ns <= now_ns.max(from_ns).saturating_add(AHEAD_NS_MAX);
+            from_ns <= end_ns && start_ns <= if has_ended { until_ns } else { from_ns }
         })
     }
 
@@ -100,12 +190,12 @@ impl Trace {
 
     /// Name of the root span, or "".
     pub(crate) fn root_name(&self) -> &str {
-        self.root.map_or("", |r| self.spans[r].row.name())
+        self.root.map_or("", |r| self.span(r).row.name())
     }
 
     /// Service of the root span, or "".
     pub(crate) fn root_service(&self) -> &str {
-        self.root.map_or("", |r| self.spans[r].row.stream.service_name())
+        self.root.map_or("", |r| self.span(r).row.stream.service_name())
     }
 
     /// As search results show it.
@@ -115,7 +205,7 @@ impl Trace {
 
     pub(crate) fn service_stats(&self) -> BTreeMap<String, ServiceStats> {
         let mut stats: BTreeMap<String, ServiceStats> = BTreeMap::new();
-        for span in &self.spans {
+        for span in (0..self.span_count()).map(|position| self.span(position)) {
             let entry = stats.entry(span.row.stream.service_name().to_owned()).or_default();
             entry.span_count += 1;
             entry.error_count += u32::from(span.row.status_code() == 2);

@@ -20,7 +20,7 @@ fn corrupt(reason: impl std::fmt::Display) -> Error {
     Error::Corrupt { what: "TraceQL message", reason: reason.to_string() }
 }
 
-fn encode_attrs(attrs: &[Attr]) -> Vec<u8> {
+pub(crate) fn encode_attrs(attrs: &[Attr]) -> Vec<u8> {
     let mut builder = AttrsBuilder::default();
     for attr in attrs {
         builder.push(attr.scope, &attr.key, &attr.value);
@@ -40,14 +40,31 @@ pub(crate) fn decode_pairs(bytes: &[u8]) -> Result<Vec<(String, Value)>> {
     Ok(decode_attrs(bytes).map_err(corrupt)?.into_iter().map(|a| (a.key, a.value)).collect())
 }
 
+/// A span that waits for its frame. It takes a fifth of the memory of its row.
+pub(crate) struct EncodedSpan {
+    pub(crate) stream: Arc<SpanStream>,
+    time_ns: i64,
+    pub(crate) attrs: Vec<u8>,
+}
+
+impl EncodedSpan {
+    pub(crate) fn new(row: SpanRow) -> Self {
+        Self { attrs: encode_attrs(&row.attrs), time_ns: row.time_ns, stream: row.stream }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        (2 * size_of::<Self>() + self.attrs.len()) as u64
+    }
+}
+
 /// Adds a span to a frame, its stream once.
-pub(crate) fn push_span(frame: &mut Frame, row: &SpanRow) {
+pub(crate) fn push_span(frame: &mut Frame, row: EncodedSpan) {
     let key = row.stream.key.as_bytes();
     let stream = frame.streams.iter().rposition(|s| s == key).unwrap_or_else(|| {
         frame.streams.push(key.to_vec());
         frame.streams.len() - 1
     });
-    frame.spans.push(SpanMessage { stream: stream as u32, time_ns: row.time_ns, attrs: encode_attrs(&row.attrs) });
+    frame.spans.push(SpanMessage { stream: stream as u32, time_ns: row.time_ns, attrs: row.attrs });
 }
 
 /// The spans of a frame.

@@ -18,7 +18,7 @@ use super::row::{RowBatch, TraceRows};
 use super::scan::{RowScan, ScanStats, StreamSelector};
 use super::select::Selection;
 use super::slices::{self, Extent, Slice};
-use super::spans::{NEAR_NS, SpanChunks, SpanSource, TraceScan, lookup, pieces_with};
+use super::spans::{NEAR_NS, SpanChunks, SpanSource, TracePieces, TraceScan, lookup, pieces_with};
 use super::stream::StreamInfo;
 use crate::block_cache::BlockCache;
 use crate::limits::{Cutoffs, HiddenLines, HiddenTraces, LineTombstone, LineTombstones};
@@ -158,6 +158,25 @@ impl RowsView {
 
     /// The same for some traces, by id. That costs less than one after the other, because traces of a time are stored together.
     pub fn traces_by_id(&self, tenant: &str, ids: &BTreeSet<[u8; 16]>, memory: &Account) -> Result<Vec<TraceRows>> {
+        let (ids, sections) = self.sections_of_traces(tenant, ids, memory)?;
+        let stored = (sections, self.in_heads(tenant).map(SpanSource::from));
+        lookup(stored, &ids, self.cutoffs.of(tenant), &self.reading(memory))
+    }
+
+    /// Lists the pieces of a trace of any size.
+    pub fn trace_pieces(&self, tenant: &str, id: [u8; 16], memory: &Account) -> Result<TracePieces> {
+        let (shown, sections) = self.sections_of_traces(tenant, &BTreeSet::from([id]), memory)?;
+        let stored = (sections, self.in_heads(tenant).map(SpanSource::from));
+        TracePieces::find(stored, id, &shown, self.cutoffs.of(tenant), self.reading(memory))
+    }
+
+    /// Returns the ids that this shard shows, and the sections to search for them.
+    fn sections_of_traces(
+        &self,
+        tenant: &str,
+        ids: &BTreeSet<[u8; 16]>,
+        memory: &Account,
+    ) -> Result<(BTreeSet<[u8; 16]>, Vec<Section>)> {
         let is_own = |id: &&[u8; 16]| self.shared().is_none_or(|share| share.keeps(0, slot_of_trace(tenant, id)));
         let is_shown = |id: &[u8; 16]| self.hidden_traces.of(tenant).is_none_or(|hidden| !hidden.contains(id));
         let ids = ids.iter().filter(is_own).copied().filter(is_shown).collect();
@@ -167,12 +186,7 @@ impl RowsView {
         };
         let scan = RowScan::charged(tenant, ALL_TIMES, memory);
         let sections = self.sections_unless(&scan, ALL_TIMES, |lost| lost.outline.as_ref().is_some_and(lacks_them))?;
-        lookup(
-            (sections, self.in_heads(tenant).map(SpanSource::from)),
-            &ids,
-            self.cutoffs.of(tenant),
-            &self.reading(memory),
-        )
+        Ok((ids, sections))
     }
 
     /// Traces with a span that starts in the scan's time range, each with all its spans whatever their time. Streams,

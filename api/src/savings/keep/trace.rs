@@ -2,7 +2,7 @@
 use trine_protocol::keep::{KeepTrace, KeptTrace};
 use trine_protocol::text::plural::counted;
 use trine_query::savings::Change;
-use trine_query::traceql::trace_by_id;
+use trine_query::traceql::{count_trace, trace_by_id};
 
 use super::check;
 use crate::error::ApiError;
@@ -27,7 +27,7 @@ pub(super) async fn keep(call: Call) -> Outcome {
     let id = trace_id_of(call.path("id"))?;
     let logs = logs_of(&call)?;
     let (ctx, trace_id) = (call.api.query_context(&call.tenant, None, true), hex::encode(id));
-    let spans = trace_by_id(&call.scatter_with_kept(), &ctx, id).await?.spans.len() as u64;
+    let spans = trace_by_id(&call.scatter_with_kept(), &ctx, id).await?.spans_total;
     if spans == 0 {
         return Err(ApiError::NotFound(format!(
             "the tenant {} has no trace {trace_id}; it may have expired",
@@ -35,7 +35,7 @@ pub(super) async fn keep(call: Call) -> Outcome {
         )));
     }
     check::retention(&call)?;
-    let has_expired = trace_by_id(&call.scatter(), &ctx, id).await?.spans.is_empty();
+    let has_expired = count_trace(&call.scatter(), &ctx, id).await?.spans == 0;
     let savings = call.api.savings();
     if savings.of(&call.tenant).is_none_or(|known| !known.has_kept) {
         savings.change(&call.tenant, Change::MarkKept).await?;

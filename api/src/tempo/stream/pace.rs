@@ -111,7 +111,7 @@ mod tests {
 
     fn found(traces: usize) -> Charged<pb::SearchResponse> {
         let metrics = Some(pb::SearchMetrics { completed_jobs: 16, total_jobs: 16, ..Default::default() });
-        (pb::SearchResponse { traces: vec![Default::default(); traces], metrics }, MEMORY.open())
+        (pb::SearchResponse { traces: vec![Default::default(); traces], metrics, warnings: Vec::new() }, MEMORY.open())
     }
 
     /// Time in ms, traces and completed jobs of each message, if each slice takes 40 ms on a clock that the test moves.

@@ -55,7 +55,7 @@ impl Update for pb::SearchResponse {
 
     fn split(mut self) -> Vec<Self> {
         let metrics = self.metrics;
-        overflow(&mut self.traces).map(|traces| Self { traces, metrics }).chain([self]).collect()
+        overflow(&mut self.traces).map(|traces| Self { traces, metrics, warnings: Vec::new() }).chain([self]).collect()
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
         let trace =
             pb::TraceSearchMetadata { root_trace_name: "x".repeat(300_000), ..pb::TraceSearchMetadata::default() };
         let metrics = Some(pb::SearchMetrics { total_jobs: 2, ..pb::SearchMetrics::default() });
-        let parts = pb::SearchResponse { traces: vec![trace; 10], metrics }.split();
+        let parts = pb::SearchResponse { traces: vec![trace; 10], metrics, warnings: Vec::new() }.split();
         assert!(parts.len() >= 3 && parts.iter().all(|p| p.metrics.is_some() && p.encoded_len() < 2 << 20));
         assert_eq!(parts.iter().map(|p| p.traces.len()).sum::<usize>(), 10);
         assert_eq!(pb::SearchResponse::default().split().len(), 1);

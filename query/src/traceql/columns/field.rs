@@ -166,6 +166,12 @@ pub(crate) fn is_own(field: &Field) -> bool {
     }
 }
 
+/// Whether a field depends on a span's place in the tree of its trace.
+pub(crate) fn needs_tree(field: &Field) -> bool {
+    use Intrinsic::*;
+    matches!(field, Field::Intrinsic { intrinsic: ChildCount | NestedSetLeft | NestedSetRight | NestedSetParent, .. })
+}
+
 /// The value of an attribute, as [`Val::from_value`] gives it.
 pub(crate) fn attribute(value: Option<ValueRef<'_>>) -> Result<Val<'_>> {
     Ok(match value {

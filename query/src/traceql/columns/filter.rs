@@ -2,7 +2,7 @@
 use trine_store::rows::{AttrCondition, AttrTest, Mask, SpanChunk};
 
 use super::events::narrow_by_events;
-use super::field::{FieldColumn, is_own};
+use super::field::{FieldColumn, is_own, needs_tree};
 use crate::error::Result;
 use crate::traceql::ast::{AttributeScope, BinaryOp, Field, FieldExpr, Intrinsic, Static};
 use crate::traceql::conditions;
@@ -58,6 +58,14 @@ impl Filter {
         match self {
             Self::All(parts) | Self::Any(parts) => parts.iter().all(Self::is_own),
             Self::Test(test) => test.is_root_test || test.fields.iter().all(is_own),
+        }
+    }
+
+    /// Whether a span's place in the tree decides.
+    pub(super) fn needs_tree(&self) -> bool {
+        match self {
+            Self::All(parts) | Self::Any(parts) => parts.iter().any(Self::needs_tree),
+            Self::Test(test) => !test.is_root_test && test.fields.iter().any(needs_tree),
         }
     }
 

@@ -52,6 +52,16 @@ impl Selector {
         }
     }
 
+    /// Whether a span decides by itself and by the root and times of its trace.
+    pub(crate) fn is_by_span(&self) -> bool {
+        match self {
+            Self::Filter(filter) => !filter.needs_tree(),
+            Self::Stages(stages) => stages.iter().all(Self::is_by_span),
+            Self::Op { op, left, right } => *op == SpansetOp::Or && left.is_by_span() && right.is_by_span(),
+            Self::Groups { .. } => false,
+        }
+    }
+
     /// Removes spans that the pipeline does not leave. `rows` has whole traces. Returns whether the result is exact.
     pub(crate) fn apply(&self, chunk: &SpanChunk<'_>, rows: &mut Mask) -> Result<bool> {
         let mut is_exact = true;

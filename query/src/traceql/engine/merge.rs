@@ -45,6 +45,10 @@ impl Hits {
                 || self.parts.iter().any(|((_, tenant), hit)| !tenant.is_empty() && hit.root_service == ROOT_MISSING))
     }
 
+    pub(super) fn bytes(&self) -> u64 {
+        self.held.bytes()
+    }
+
     /// Number of the traces that start in a range.
     pub(super) fn count(&self, starts: RangeFrom<i64>) -> usize {
         self.traces().iter().filter(|(start_ns, _)| starts.contains(start_ns)).count()

@@ -11,7 +11,7 @@ use trine_store::model::Value;
 use super::gather::gather;
 use super::slices::{OnSlice, Slices};
 use crate::error::{Error, Result};
-use crate::memory::Charge;
+use crate::memory::{Charge, Exceeded};
 use crate::scatter::{Completeness, QueryContext, Scatter, filtered};
 use crate::stop::off_thread;
 use crate::traceql::ast::{Body, MetricsExpr, MetricsFunction, Query, Static};
@@ -26,6 +26,8 @@ use crate::traceql::wire::{decode_pairs, encode_pairs};
 
 /// Exemplars of an answer, unless the request or a hint says otherwise.
 const EXEMPLARS: usize = 100;
+/// Max series of [`first_series`]. Tempo has this limit for every query.
+const FIRST_SERIES_MAX: u64 = 1000;
 /// Bytes of a series on this node besides its labels, and of a bucket of time.
 const SERIES_BYTES: u64 = 256;
 const BUCKET_BYTES: u64 = 32;
@@ -97,6 +99,33 @@ pub async fn metrics(
     run.finish().await
 }
 
+/// Answers a query that has failed with `error` by its first series and a warning, if their number may be the cause.
+/// Returns `error` for a strict query, and for one with a second stage, which needs all series.
+pub async fn first_series(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    request: &MetricsRequest,
+    error: Error,
+) -> Result<MetricsAnswer> {
+    if ctx.strict || !matches!(error, Error::Memory(Exceeded::Query { .. })) {
+        return Err(error);
+    }
+    let mut run = Run::new(ctx, request)?;
+    if !matches!(&*run.expr, MetricsExpr::Aggregate { by, .. } if !by.is_empty()) {
+        return Err(error);
+    }
+    // The rest of the memory is for the counts of threads, several quantiles, and the text of the answer.
+    let fitting = ctx.memory.bytes_max() / 16 / (SERIES_BYTES + u64::from(request.count) * SAMPLE_BYTES);
+    run.series_max = fitting.clamp(1, FIRST_SERIES_MAX) as u32;
+    let scatter = &run.scatter(scatter).await?;
+    run.count(scatter, run.grid, 0).await?;
+    run.completeness.note(format!(
+        "the series exceed the memory of a query, so the answer has at most {} groups, and these may lack spans; group by a field with fewer values",
+        run.series_max
+    ));
+    run.finish().await
+}
+
 /// Gives the answer of [`metrics`], and reports the samples of newer times while older ones are still counted. A query whose
 /// samples depend on the whole range reports only its progress.
 pub async fn metrics_in_slices(
@@ -137,6 +166,8 @@ struct Run<'a> {
     grid: Grid,
     exemplars: usize,
     is_precise: bool,
+    /// Only the first series are counted, this many; 0 for all.
+    series_max: u32,
     /// Counts of each first-stage function.
     partials: Vec<Partials>,
     /// Memory of `partials`.
@@ -163,6 +194,7 @@ impl<'a> Run<'a> {
             grid: Grid { start_ns: request.start_ns, step_ns: request.step_ns.max(1), count: request.count },
             exemplars,
             is_precise,
+            series_max: 0,
             held: ctx.memory.open(),
             metrics: SearchMetrics::default(),
             completeness: Completeness::default(),
@@ -186,6 +218,7 @@ impl<'a> Run<'a> {
             exemplars: (self.exemplars as u32).saturating_mul(grid.count).div_ceil(self.grid.count.max(1)),
             no_cache: self.ctx.no_cache,
             is_precise: self.is_precise,
+            series_max: self.series_max,
         };
         let gathered = gather(scatter, self.ctx, Ask::Series(ask), &mut |frame| {
             for mut message in frame.series {
@@ -195,6 +228,10 @@ impl<'a> Run<'a> {
                 };
                 // Series that show the same labels are one series, whichever release has counted them.
                 message.labels = encode_pairs(&scalar::labels(decode_pairs(&message.labels)?));
+                if (1..=partials.len()).contains(&(self.series_max as usize)) && !partials.contains_key(&message.labels)
+                {
+                    continue;
+                }
                 self.held.add(merge(partials, *sum, first, message))?;
             }
             Ok(())
@@ -216,15 +253,18 @@ impl<'a> Run<'a> {
         let bytes = each.map(|(counted, all)| series_bytes(counted.function, all, grid)).fold(0, u64::saturating_add);
         let held = self.ctx.memory.charge(bytes)?;
         let expr = Arc::clone(&self.expr);
-        let mut series =
-            off_thread(self.ctx, move || evaluate(&expr, grid, &mut namesakes::unite(&expr, partials)?.into_iter()))
-                .await?;
-        series.sort_by(combine::by_labels);
-        let truncated = self.request.series_max > 0 && series.len() > self.request.series_max;
-        if truncated {
-            series.truncate(self.request.series_max);
-        }
-        finish::thin_out(&mut series, self.exemplars);
+        let (series_max, exemplars) = (self.request.series_max, self.exemplars);
+        let (series, truncated) = off_thread(self.ctx, move || {
+            let mut series = evaluate(&expr, grid, &mut namesakes::unite(&expr, partials)?.into_iter())?;
+            series.sort_by(combine::by_labels);
+            let truncated = series_max > 0 && series.len() > series_max;
+            if truncated {
+                series.truncate(series_max);
+            }
+            finish::thin_out(&mut series, exemplars);
+            Ok((series, truncated))
+        })
+        .await?;
         let completeness = self.completeness.clone();
         Ok(MetricsAnswer { series, truncated, metrics: self.metrics, completeness, held: Some(Arc::new(held)) })
     }

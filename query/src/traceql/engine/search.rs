@@ -1,16 +1,17 @@
 //! Searches: asks the shards for their newest hits, at once or in slices of the range, and makes one answer of them.
 use std::sync::Arc;
 
-use super::gather::gather;
+use super::gather::{gather, gather_with};
 use super::merge::Hits;
 use super::slices::{OnSlice, Slices};
 use crate::error::{Error, Result};
 use crate::fragment::filter::Filter;
 use crate::fragment::set::ValueSet;
 use crate::scatter::{Completeness, QueryContext, Scatter, filtered};
+use crate::stop::off_thread;
 use crate::traceql::eval::Plan;
 use crate::traceql::filters;
-use crate::traceql::fragment::{Ask, Bounds, Pair, Search, TagSearch, Values};
+use crate::traceql::fragment::{Ask, Bounds, LargeOptions, Pair, Search, TagSearch, Values};
 use crate::traceql::model::{SearchAnswer, SearchMetrics, SearchQuery, SearchRequest, TraceHit};
 use crate::traceql::parser::parse;
 use crate::traceql::table::Table;
@@ -18,6 +19,8 @@ use crate::traceql::wire::decode_trace;
 
 /// Hits beyond the limit among which a search over several tenants looks for the other parts of its traces.
 const SPARE_HITS: usize = 256;
+/// Hits up to this weight are merged faster than another thread starts.
+const INLINE_BYTES_MAX: u64 = 1 << 20;
 
 /// Traces that match, newest first. Errors of the query come before any shard is asked: [`Error::Parse`] in Tempo's words,
 /// [`Error::Unsupported`] for what is not evaluated.
@@ -69,20 +72,23 @@ async fn scatter_of(
 }
 
 /// Adds the values that the inner search of a filter finds in the spans that start in a closed range.
+/// Returns the warning about skipped traces, if there are any.
 pub(crate) async fn values(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
     filter: &Filter,
     (start_ns, end_ns): (i64, i64),
     set: &mut ValueSet,
-) -> Result<()> {
+) -> Result<Option<String>> {
     Plan::new(&parse(&filter.query)?)?;
     let scatter = &filtered(scatter, ctx, filters::of_text(&filter.query), (start_ns, end_ns)).await?;
     let bounds = Bounds { start_ns, end_ns, limit: 0, spans_per_set: 0 };
     let ask = Values { query: filter.query.clone(), bounds, field: filters::field(filter, &filter.inner)?.to_string() };
-    gather(scatter, ctx, Ask::Values(ask), &mut |frame| set.extend(frame.values.iter().map(|found| &*found.value)))
-        .await?;
-    Ok(())
+    let gathered = gather_with(scatter, ctx, Ask::Values(ask), LargeOptions::default(), &mut |frame| {
+        set.extend(frame.values.iter().map(|found| &*found.value))
+    })
+    .await?;
+    Ok(gathered.skipped.skipped_warning())
 }
 
 /// A search with the hits that the shards have sent.
@@ -122,10 +128,15 @@ impl<'a> Run<'a> {
         if self.hits.may_lack_parts(limit) {
             self.ask((start_ns, end_ns), limit.saturating_add(SPARE_HITS)).await?;
         }
-        let mut held = self.ctx.memory.open();
-        let mut traces = self.hits.newest((i64::MIN, i64::MAX), limit, &mut held)?;
-        Table::default().fit(&mut traces);
-        held.set(traces.iter().map(TraceHit::weight).sum())?;
+        let (hits, mut held) = (self.hits, self.ctx.memory.open());
+        let is_small = hits.bytes() <= INLINE_BYTES_MAX;
+        let job = move || -> Result<_> {
+            let mut traces = hits.newest((i64::MIN, i64::MAX), limit, &mut held)?;
+            Table::default().fit(&mut traces);
+            held.set(traces.iter().map(TraceHit::weight).sum())?;
+            Ok((traces, held))
+        };
+        let (traces, held) = if is_small { job()? } else { off_thread(self.ctx, job).await? };
         Ok(SearchAnswer { traces, metrics: self.metrics, completeness: self.completeness, held: Some(Arc::new(held)) })
     }
 

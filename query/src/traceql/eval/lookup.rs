@@ -70,7 +70,11 @@ pub(crate) struct At<'a> {
 impl<'a> At<'a> {
     /// The span at a position of the trace, with all its events and links.
     pub(crate) fn new(trace: &'a Trace, position: usize) -> Self {
-        Self { trace, span: &trace.spans[position], position, event: Chosen::All, link: Chosen::All }
+        Self { trace, span: trace.span(position), position, event: Chosen::All, link: Chosen::All }
+    }
+
+    pub(crate) fn start_ns(self) -> i64 {
+        self.trace.span_start_ns(self.position)
     }
 
     /// [`Val::Nil`] when the span has no such field, [`Val::Nowhere`] when it has no event or link that could have it.
@@ -140,7 +144,7 @@ impl<'a> At<'a> {
         let place = &trace.tree.places[self.position];
         let hex = |id: &[u8]| Val::Str(Cow::Owned(hex(id)));
         match intrinsic {
-            Intrinsic::Duration => Val::Duration(row.duration_ns()),
+            Intrinsic::Duration => Val::Duration(trace.span_duration_ns(self.position)),
             Intrinsic::Name => str(row.name()),
             Intrinsic::Status => Val::Status(Status::from_code(row.status_code())),
             Intrinsic::StatusMessage => str(text(row, intrinsic::STATUS_MESSAGE)),
@@ -150,12 +154,12 @@ impl<'a> At<'a> {
             Intrinsic::RootServiceName => str(trace.root_service()),
             Intrinsic::TraceDuration => Val::Duration(trace.duration_ns()),
             Intrinsic::TraceId => hex(&trace.id),
-            Intrinsic::SpanId => hex(row.span_id()),
-            Intrinsic::ParentId if row.parent_span_id().is_empty() => hex(&[0; 8]),
-            Intrinsic::ParentId => hex(row.parent_span_id()),
+            Intrinsic::SpanId => hex(trace.span_id(self.position)),
+            Intrinsic::ParentId if trace.parent_id(self.position).is_empty() => hex(&[0; 8]),
+            Intrinsic::ParentId => hex(trace.parent_id(self.position)),
             Intrinsic::EventName => self.event.value(&span.events, |e| str(&e.name)),
             Intrinsic::EventTimeSinceStart => {
-                let since = |e: &Event| Val::Duration(e.time_ns.saturating_sub(row.time_ns));
+                let since = |e: &Event| Val::Duration(e.time_ns.saturating_sub(self.start_ns()));
                 self.event.value(&span.events, since)
             }
             Intrinsic::LinkSpanId => self.link.value(&span.links, |l| hex(&l.span_id)),

@@ -103,19 +103,39 @@ impl Plan {
         Ok(Some(hit(trace, span_sets)))
     }
 
+    /// The span sets that match, until they list `listed_max` spans. Also returns whether that bound left spans out.
+    pub(crate) fn first_sets(
+        &self,
+        trace: &Trace,
+        spans_per_set: usize,
+        listed_max: usize,
+    ) -> Result<(Vec<SpanSetHit>, bool)> {
+        let mut sets = Vec::new();
+        let mut room = listed_max;
+        for group in run(&self.stages, trace, vec![all(trace)])? {
+            let wanted = if spans_per_set == 0 { group.spans.len() } else { spans_per_set.min(group.spans.len()) };
+            if room > 0 {
+                sets.push(self.span_set(trace, group, wanted.min(room))?);
+            }
+            let Some(left) = room.checked_sub(wanted) else { return Ok((sets, true)) };
+            room = left;
+        }
+        Ok((sets, false))
+    }
+
     fn span_set(&self, trace: &Trace, group: Group, spans_per_set: usize) -> Result<SpanSetHit> {
         let listed = if spans_per_set == 0 { group.spans.len() } else { spans_per_set.min(group.spans.len()) };
         let spans = group.spans[..listed].iter().map(|&i| self.span(at(trace, i))).collect::<Result<_>>()?;
         Ok(SpanSetHit { spans, matched: u32::try_from(group.spans.len()).unwrap_or(u32::MAX), attrs: group.attrs })
     }
 
-    fn span(&self, at: At<'_>) -> Result<SpanHit> {
-        let row = &at.span.row;
+    /// A span as results show it.
+    pub(crate) fn span(&self, at: At<'_>) -> Result<SpanHit> {
         Ok(SpanHit {
-            span_id: row.span_id().to_vec(),
-            name: row.name().to_owned(),
-            start_ns: row.time_ns,
-            duration_ns: row.duration_ns().unsigned_abs(),
+            span_id: at.trace.span_id(at.position).to_vec(),
+            name: at.span.row.name().to_owned(),
+            start_ns: at.start_ns(),
+            duration_ns: at.trace.span_duration_ns(at.position).unsigned_abs(),
             attrs: self.shown.attrs(at)?,
         })
     }
@@ -193,7 +213,7 @@ fn at(trace: &Trace, i: usize) -> At<'_> {
 }
 
 fn all(trace: &Trace) -> Group {
-    Group { spans: (0..trace.spans.len()).collect(), attrs: Vec::new() }
+    Group { spans: (0..trace.span_count()).collect(), attrs: Vec::new() }
 }
 
 fn merged(groups: Vec<Group>) -> Group {
@@ -263,6 +283,7 @@ fn apply_set(set: &Set, trace: &Trace, input: &Group) -> Result<Vec<usize>> {
         Set::Filter(Some(condition)) => {
             let mut out = Vec::new();
             for &i in &input.spans {
+                trace.check(i)?;
                 if condition.holds(at(trace, i))? {
                     out.push(i);
                 }
@@ -275,6 +296,7 @@ fn apply_set(set: &Set, trace: &Trace, input: &Group) -> Result<Vec<usize>> {
             if *op == SpansetOp::And && (left.is_empty() || right.is_empty()) {
                 return Ok(Vec::new());
             }
+            trace.check(0)?;
             let left = to_mask(trace, &left);
             let mut out = to_mask(trace, &right);
             match op {
@@ -287,7 +309,7 @@ fn apply_set(set: &Set, trace: &Trace, input: &Group) -> Result<Vec<usize>> {
 }
 
 fn to_mask(trace: &Trace, spans: &[usize]) -> Mask {
-    let mut mask = Mask::none(trace.spans.len() as u32);
+    let mut mask = Mask::none(trace.span_count() as u32);
     spans.iter().for_each(|&i| mask.insert(i as u32));
     mask
 }
@@ -297,9 +319,11 @@ fn group_by(expr: &Expr, label: &str, trace: &Trace, groups: Vec<Group>) -> Resu
     for group in groups {
         let mut positions: HashMap<String, usize> = HashMap::new();
         for &i in &group.spans {
+            trace.check(i)?;
             let value = expr.eval(at(trace, i))?;
             let position = *positions.entry(value.group_key()).or_insert_with(|| {
                 let mut attrs = group.attrs.clone();
+                attrs.reserve_exact(1);
                 attrs.push((label.to_owned(), value.to_value()));
                 out.push(Group { spans: Vec::new(), attrs });
                 out.len() - 1
@@ -345,6 +369,7 @@ fn aggregate<'a>(op: AggregateOp, expr: Option<&'a Expr>, trace: &'a Trace, span
     let mut total: Option<Val<'a>> = None;
     let mut count = 0;
     for &i in spans {
+        trace.check(i)?;
         let value = expr.eval(at(trace, i))?;
         if value.number().is_none() {
             continue;

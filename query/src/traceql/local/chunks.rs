@@ -122,16 +122,18 @@ impl Chunks {
     }
 }
 
-/// Looks traces up in the index, and returns the starts of their spans in ns.
+/// Looks traces up in the index, and returns the start in ns of one of their spans in each piece.
 fn starts_of(view: &RowsView, tenant: &str, ids: &[u128], limits: &FragmentLimits) -> Result<(BTreeSet<i64>, Charge)> {
     let mut starts = BTreeSet::new();
     let mut held = limits.memory.open();
-    // One at a time, because a lookup keeps the granules of its spans open.
     for id in ids {
         limits.stop.check()?;
-        let spans = view.trace(tenant, &id.to_be_bytes(), &limits.memory)?;
-        held.add(3 * (spans.len() * size_of::<i64>()) as u64)?;
-        starts.extend(spans.rows().map(|span| span.time_ns()));
+        let pieces = view.trace_pieces(tenant, id.to_be_bytes(), &limits.memory)?;
+        for spans in pieces.batches() {
+            limits.stop.check()?;
+            held.add(3 * size_of::<i64>() as u64)?;
+            starts.extend(spans?.rows().next().map(|span| span.time_ns()));
+        }
     }
     Ok((starts, held))
 }

@@ -5,10 +5,12 @@ use prost::Message;
 use crate::error::{Error, Result};
 use crate::fragment::{FragmentLimits, Sink};
 use crate::traceql::fragment::{
-    Frame, MetricsMessage, NameMessage, SeriesMessage, TraceMessage, VERSION, ValueMessage,
+    Frame, LargeOptions, MetricsMessage, NameMessage, SeriesMessage, SizeMessage, TraceMessage, VERSION, ValueMessage,
 };
-use crate::traceql::model::SpanRow;
-use crate::traceql::wire::push_span;
+use crate::traceql::large::LargeTrace;
+use crate::traceql::model::TraceSize;
+use crate::traceql::source::too_large;
+use crate::traceql::wire::{EncodedSpan, push_span};
 
 /// A frame is sent before it grows beyond this many bytes, unless one item alone does.
 const FRAME_BYTES_TARGET: usize = 768 << 10;
@@ -16,6 +18,8 @@ const FRAME_BYTES_TARGET: usize = 768 << 10;
 /// Sends frames, within the fragment's limits.
 pub(super) struct Frames<'a, 's> {
     pub(super) limits: &'a FragmentLimits,
+    /// `None` if the asking node is older than level 4.
+    pub(super) options: Option<LargeOptions>,
     sink: &'a mut Sink<'s>,
     frame: Frame,
     /// Bytes of `frame`, about.
@@ -24,8 +28,8 @@ pub(super) struct Frames<'a, 's> {
 }
 
 impl<'a, 's> Frames<'a, 's> {
-    pub(super) fn new(limits: &'a FragmentLimits, sink: &'a mut Sink<'s>) -> Self {
-        Self { limits, sink, frame: Frame::default(), bytes: 0, sent: 0 }
+    pub(super) fn new(limits: &'a FragmentLimits, options: Option<LargeOptions>, sink: &'a mut Sink<'s>) -> Self {
+        Self { limits, options, sink, frame: Frame::default(), bytes: 0, sent: 0 }
     }
 
     fn room(&mut self, bytes: usize) -> Result<()> {
@@ -36,10 +40,32 @@ impl<'a, 's> Frames<'a, 's> {
         Ok(())
     }
 
-    pub(super) fn span(&mut self, row: &SpanRow) -> Result<()> {
+    pub(super) fn span(&mut self, row: EncodedSpan) -> Result<()> {
         // The stream's key counts although another span of the frame may have brought it.
-        self.room(row.bytes_len() + row.stream.key.as_bytes().len())?;
+        self.room(row.attrs.len() + 16 + row.stream.key.as_bytes().len())?;
         push_span(&mut self.frame, row);
+        Ok(())
+    }
+
+    /// Says that the answer lists only some spans of a trace, or none.
+    pub(super) fn shortened(&mut self, trace: &LargeTrace<'_>) -> Result<()> {
+        self.size(trace, false)
+    }
+
+    /// Says that the query was not evaluated on a trace.
+    pub(super) fn skipped(&mut self, trace: &LargeTrace<'_>) -> Result<()> {
+        self.size(trace, true)
+    }
+
+    fn size(&mut self, trace: &LargeTrace<'_>, is_skipped: bool) -> Result<()> {
+        // An older node would ignore the message, and take the answer for complete.
+        if self.options.is_none() {
+            return Err(too_large(&self.limits.memory));
+        }
+        let TraceSize { spans, first_ns, last_ns } = trace.size;
+        let message = SizeMessage { id: trace.pieces.id.to_vec(), spans, first_ns, last_ns, is_skipped };
+        self.room(message.encoded_len())?;
+        self.frame.sizes.push(message);
         Ok(())
     }
 

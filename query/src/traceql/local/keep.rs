@@ -1,8 +1,9 @@
 //! Finds the traces that keep rules match, and copies or measures each one while its chunk is open.
+use std::iter::once;
 use std::sync::Arc;
 
 use trine_store::model::{Scope, Signal, intrinsic, slot_of_trace};
-use trine_store::rows::{Mask, Row, RowBatch, RowScan, SpanChunk, SpanChunks, TraceId, ValueRef};
+use trine_store::rows::{Joiner, Mask, Row, RowBatch, RowScan, SpanChunk, SpanChunks, TraceId, ValueRef};
 use trine_store::shard::ShardView;
 
 use super::Shards;
@@ -18,14 +19,20 @@ use crate::traceql::columns::Selector;
 use crate::traceql::conditions;
 use crate::traceql::eval::Plan;
 use crate::traceql::eval::pipeline::searched;
+use crate::traceql::large::LargeTrace;
 use crate::traceql::parser::parse;
-use crate::traceql::source::{Range, SpanReader};
+use crate::traceql::source::{Range, SpanReader, if_it_fits};
 
 /// Max chunks of a shard that an estimate searches, and that it measures.
 const SEARCHED_MAX: usize = 128;
 const MEASURED_MAX: usize = 16;
 /// Spans of a chunk that it measures.
 const MEASURED_ROWS: u32 = 256;
+
+/// The spans of one trace. A large trace comes piece by piece.
+type Batches<'a> = dyn Iterator<Item = trine_store::rows::Result<RowBatch>> + 'a;
+/// Takes a kept trace, with a bit for each of its rules.
+type OnKept<'a> = dyn FnMut(TraceId, &mut Batches<'_>, u32) -> Result<()> + 'a;
 
 pub(super) fn run(ask: &TracesAsk, shards: Shards<'_>, limits: &FragmentLimits, sink: &mut Sink<'_>) -> Result<()> {
     let Some(target) = &ask.target else {
@@ -41,7 +48,10 @@ pub(super) fn run(ask: &TracesAsk, shards: Shards<'_>, limits: &FragmentLimits, 
         let binding = target.binding(&view.traces.hidden.tombstones);
         view.traces.hide_traces(&binding);
         match TraceId::try_from(ask.id.as_slice()) {
-            Ok(id) => copy(id, &view.traces.trace(shards.tenant, &id, &limits.memory)?, u32::MAX, &mut parts)?,
+            Ok(id) => {
+                let pieces = view.traces.trace_pieces(shards.tenant, id, &limits.memory)?;
+                copy(id, &mut pieces.batches(), u32::MAX, &mut parts, limits)?;
+            }
             Err(_) => left_out += Search::new(ask, shards.tenant, Arc::new(view), limits)?.copy_all(&mut parts)?,
         }
     }
@@ -49,14 +59,28 @@ pub(super) fn run(ask: &TracesAsk, shards: Shards<'_>, limits: &FragmentLimits, 
     sink(Frame { left_out, ..Frame::default() }.bytes())
 }
 
-fn copy(id: TraceId, spans: &RowBatch, rules: u32, parts: &mut Parts<'_, '_>) -> Result<()> {
-    let Some(start_ns) = spans.rows().next().map(|first| first.time_ns()) else { return Ok(()) };
-    let (slot, mut end_ns) = (slot_of_trace(parts.tenant, &id), start_ns);
-    for span in spans.rows() {
-        parts.push(slot, span)?;
-        let duration = span.attr(Scope::Intrinsic, intrinsic::DURATION_NS)?;
-        let duration_ns = if let Some(ValueRef::Int(ns)) = duration { ns.max(0) } else { 0 };
-        end_ns = end_ns.max(span.time_ns().saturating_add(duration_ns));
+fn copy(
+    id: TraceId,
+    batches: &mut Batches<'_>,
+    rules: u32,
+    parts: &mut Parts<'_, '_>,
+    limits: &FragmentLimits,
+) -> Result<()> {
+    let slot = slot_of_trace(parts.tenant, &id);
+    let (mut start_ns, mut end_ns) = (i64::MAX, i64::MIN);
+    for batch in batches {
+        limits.stop.check()?;
+        let batch = batch?;
+        for span in batch.rows() {
+            start_ns = start_ns.min(span.time_ns());
+            parts.push(slot, span)?;
+            let duration = span.attr(Scope::Intrinsic, intrinsic::DURATION_NS)?;
+            let duration_ns = if let Some(ValueRef::Int(ns)) = duration { ns.max(0) } else { 0 };
+            end_ns = end_ns.max(span.time_ns().saturating_add(duration_ns));
+        }
+    }
+    if start_ns > end_ns {
+        return Ok(());
     }
     let id = u128::from_be_bytes(id);
     parts.found.push(Found { id_high: (id >> 64) as u64, id_low: id as u64, start_ns, end_ns, rules });
@@ -105,13 +129,13 @@ impl<'a> Search<'a> {
                 // A chunk that cannot be announced fails again when it is read.
                 windows.advance(&*reader, at..self.chunks.len(), |window| drop(self.chunks.announce(window, i64::MIN)));
             }
-            left_out += self.visit(at, |id, spans, rules| copy(id, spans, rules, parts))?;
+            left_out += self.visit(at, &mut |id, spans, rules| copy(id, spans, rules, parts, self.limits))?;
         }
         Ok(left_out)
     }
 
     /// Calls `each` with the kept traces of a chunk, and with their rules. Returns the number of those left out.
-    fn visit(&self, at: usize, mut each: impl FnMut(TraceId, &RowBatch, u32) -> Result<()>) -> Result<u64> {
+    fn visit(&self, at: usize, each: &mut OnKept<'_>) -> Result<u64> {
         self.limits.stop.check()?;
         let (shard, chunk) = self.chunks.get(at)?;
         let (mut joiner, mut reader) = (shard.joiner(&chunk), SpanReader::new(&self.limits.memory));
@@ -123,20 +147,30 @@ impl<'a> Search<'a> {
             }
             self.limits.stop.check()?;
             let mut take = || -> Result<()> {
-                let Some(spans) = joiner.claim(&id)?.filter(|spans| self.is_due(spans)) else { return Ok(()) };
-                match verdict.sure | self.evaluate(id, &spans, verdict.open, &mut reader)? {
-                    0 => Ok(()),
-                    rules if shard.has_distant_spans(&id)? => {
-                        each(id, &self.view.traces.trace(self.tenant, &id, &self.limits.memory)?, rules)
-                    }
-                    rules => each(id, &spans, rules),
+                let (rules, spans) =
+                    if let Some(judged) = if_it_fits(self.judge(&mut joiner, id, verdict, &mut reader))? {
+                        judged
+                    } else {
+                        joiner.reset();
+                        let large = LargeTrace::survey(shard.trace_pieces(&chunk, id)?, &mut reader, self.limits)?;
+                        (self.judge_large(&large, verdict, &mut reader)?, None)
+                    };
+                if rules == 0 {
+                    return Ok(());
                 }
+                let pieces = if shard.has_distant_spans(&id)? {
+                    self.view.traces.trace_pieces(self.tenant, id, &self.limits.memory)?
+                } else if let Some(spans) = spans {
+                    return each(id, &mut once(trine_store::rows::Result::Ok(spans)), rules);
+                } else {
+                    shard.trace_pieces(&chunk, id)?
+                };
+                each(id, &mut pieces.batches(), rules)
             };
             match take() {
                 Err(Error::Memory(Exceeded::Query { .. })) if self.ask.is_lenient => {
                     left_out += 1;
-                    // The old one still has spans of that trace.
-                    joiner = shard.joiner(&chunk);
+                    joiner.reset();
                 }
                 taken => taken?,
             }
@@ -145,9 +179,9 @@ impl<'a> Search<'a> {
     }
 
     /// A trace is copied at its first span, before that expires, and at its last one, when it is complete.
-    fn is_due(&self, spans: &RowBatch) -> bool {
-        let is_inside = |at: usize| (self.ask.start_ns..self.ask.end_ns).contains(&spans.row(at).time_ns());
-        !spans.is_empty() && (is_inside(0) || is_inside(spans.len() - 1))
+    fn is_due(&self, first_ns: i64, last_ns: i64) -> bool {
+        let window = self.ask.start_ns..self.ask.end_ns;
+        window.contains(&first_ns) || window.contains(&last_ns)
     }
 
     /// A verdict for each trace of the chunk, or none if no trace is a candidate.
@@ -182,18 +216,43 @@ impl<'a> Search<'a> {
         Ok(verdicts)
     }
 
-    /// Returns those of the `open` rules that a trace matches.
-    fn evaluate(&self, id: TraceId, spans: &RowBatch, open: u32, reader: &mut SpanReader) -> Result<u32> {
-        let mut rules = 0;
-        for (bit, (_, _, plan)) in self.rules.iter().enumerate().filter(|(bit, _)| open & (1 << *bit) != 0) {
-            let is_kept = match reader.assemble(spans, id, plan) {
-                Ok(Some((trace, _held))) => !plan.spans(&trace)?.is_empty(),
-                Ok(None) => false,
-                // A candidate that is too large to judge must neither get lost nor stop the rule.
-                Err(Error::Memory(Exceeded::Query { .. })) => true,
-                Err(error) => return Err(error),
-            };
-            rules |= u32::from(is_kept) << bit;
+    /// Returns the rules that keep a trace now, and its spans.
+    fn judge(
+        &self,
+        joiner: &mut Joiner<'_>,
+        id: TraceId,
+        verdict: Verdict,
+        reader: &mut SpanReader,
+    ) -> Result<(u32, Option<RowBatch>)> {
+        let spans = joiner.claim(&id)?.unwrap_or_default();
+        if spans.is_empty() || !self.is_due(spans.row(0).time_ns(), spans.row(spans.len() - 1).time_ns()) {
+            return Ok((0, None));
+        }
+        let mut rules = verdict.sure;
+        for (bit, (_, _, plan)) in self.rules.iter().enumerate().filter(|(bit, _)| verdict.open & (1 << *bit) != 0) {
+            if let Some((trace, _held)) = reader.assemble(&spans, id, plan)? {
+                rules |= u32::from(!plan.spans(&trace)?.is_empty()) << bit;
+            }
+        }
+        Ok((rules, Some(spans)))
+    }
+
+    /// Returns the rules that keep a large trace now.
+    fn judge_large(&self, trace: &LargeTrace<'_>, verdict: Verdict, reader: &mut SpanReader) -> Result<u32> {
+        if !self.is_due(trace.size.first_ns, trace.size.last_ns) {
+            return Ok(0);
+        }
+        let mut rules = verdict.sure;
+        for (bit, (_, selector, plan)) in
+            self.rules.iter().enumerate().filter(|(bit, _)| verdict.open & (1 << *bit) != 0)
+        {
+            let mut has_match = false;
+            let is_judged = trace.each_match(plan, selector.is_by_span(), reader, &mut |_, matches| {
+                has_match |= !matches.is_empty();
+                Ok(())
+            })?;
+            // A candidate that is too large to judge must neither get lost nor stop the rule.
+            rules |= u32::from(has_match || !is_judged) << bit;
         }
         Ok(rules)
     }
@@ -204,14 +263,17 @@ impl<'a> Search<'a> {
         let (mut traces, mut kept) = (0_u64, Sizes::default());
         for (nth, at) in (0..count).step_by(stride(count, SEARCHED_MAX)).enumerate() {
             let is_measured = nth.is_multiple_of(stride(searched, MEASURED_MAX));
-            self.visit(at, |_, spans, _| {
+            self.visit(at, &mut |_, batches, _| {
                 traces += 1;
-                kept.spans += spans.len() as u64;
-                if is_measured || kept.measured == 0 {
-                    spans.rows().try_for_each(|span| kept.measure(span))
-                } else {
-                    Ok(())
+                for batch in batches {
+                    self.limits.stop.check()?;
+                    let spans = batch?;
+                    kept.spans += spans.len() as u64;
+                    if is_measured || kept.measured == 0 {
+                        spans.rows().try_for_each(|span| kept.measure(span))?;
+                    }
                 }
+                Ok(())
             })?;
         }
         let [traces, spans, bytes] =

@@ -1,13 +1,13 @@
 //! The newest traces of a node that match.
 //!
 //! Chunks come newest first. Their columns name candidates, and only candidates that may still get into the answer are
-//! put together and evaluated.
+//! put together and evaluated. Large traces wait until the threads have ended, and then have the query's memory one by one.
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use trine_store::rows::{Mask, SpanChunk, SpanChunks, TraceId};
+use trine_store::rows::{Mask, SpanChunk, SpanChunks, TraceId, TracePieces, joined_spans_max};
 use trine_store::shard::ShardView;
 
 use super::Shards;
@@ -19,28 +19,17 @@ use crate::fragment::FragmentLimits;
 use crate::memory::Charge;
 use crate::parallel::{self, Job};
 use crate::traceql::ast::Pipeline;
-use crate::traceql::columns::Selector;
+use crate::traceql::columns::{Selector, needs_tree};
 use crate::traceql::conditions;
 use crate::traceql::eval::Plan;
+use crate::traceql::eval::reads::Reads;
 use crate::traceql::fragment::Bounds;
+use crate::traceql::large::{LargeTrace, Question, Verdict};
 use crate::traceql::legacy::TagMatch;
 use crate::traceql::model::{SearchMetrics, TraceHit};
-use crate::traceql::source::{Columns, SpanReader};
-use crate::traceql::trace::{Trace, deduplicated};
+use crate::traceql::source::{SpanReader, if_it_fits, too_large};
+use crate::traceql::trace::Trace;
 use crate::traceql::wire::{encode_metrics, encode_trace};
-
-/// Sends all spans of one trace.
-pub(super) fn trace(id: &TraceId, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
-    let memory = &frames.limits.memory;
-    let mut reader = SpanReader::new(memory);
-    for view in shards.traces() {
-        frames.limits.stop.check()?;
-        let (spans, _held) = reader.copy(view.trace(shards.tenant, id, memory)?.rows(), &Columns::All)?;
-        reader.metrics.inspected_spans += spans.len() as u64;
-        deduplicated(spans).iter().try_for_each(|span| frames.span(span))?;
-    }
-    frames.metrics(encode_metrics(reader.metrics, false))
-}
 
 /// Sends the newest matching traces, at most the limit. With `tags`, the pipeline only names candidates.
 pub(super) fn search(
@@ -55,14 +44,20 @@ pub(super) fn search(
         chunks: Chunks::list(shards, bounds.range(), conditions::of_matches(pipeline), limits)?,
         plan: Plan::of_pipeline(pipeline)?,
         selector: Selector::compile(pipeline)?,
-        newest: Mutex::new(Newest { limit: bounds.limit(), hits: BTreeMap::new(), held: limits.memory.open() }),
+        newest: Mutex::new(Newest {
+            limit: bounds.limit(),
+            hits: BTreeMap::new(),
+            large: Vec::new(),
+            held: limits.memory.open(),
+        }),
         limits: limits.clone(),
         tenant: shards.tenant.into(),
         views: shards.views.to_vec(),
         tags,
         bounds,
     });
-    let readers = parallel::run(&search, limits)?;
+    let mut readers = parallel::run(&search, limits)?;
+    search.take_large(pipeline, &mut readers[0], frames)?;
     let mut metrics = SearchMetrics { inspected_bytes: search.chunks.bytes_decompressed(), ..SearchMetrics::default() };
     readers.into_iter().for_each(|reader| metrics.add(reader.metrics));
     search.newest().hits.values().rev().try_for_each(|hit| frames.trace(encode_trace(hit)))?;
@@ -125,15 +120,28 @@ impl Job for Search {
         candidates.retain(|(_, id)| shard.is_shown(&chunk, id));
         candidates.sort_unstable_by_key(|rank| Reverse(*rank));
         let mut joiner = shard.joiner(&chunk);
-        for (_, id) in candidates.into_iter().take_while(|rank| *rank >= self.newest().cutoff()) {
+        for (latest_ns, id) in candidates.into_iter().take_while(|rank| *rank >= self.newest().cutoff()) {
             self.limits.stop.check()?;
-            let Some((trace, _held)) = reader.trace(&mut joiner, id, &self.plan)? else { continue };
-            let mut hit = self.evaluate(&trace)?;
-            // Before it takes a place in the answer: the further spans may lower its rank, or fail the query.
-            if hit.is_some() && shard.has_distant_spans(&id)? {
-                hit = self.evaluate_whole(position, id, reader)?;
+            let mut evaluate = || -> Result<Option<TraceHit>> {
+                let Some((trace, _held)) = reader.trace(&mut joiner, id, &self.plan)? else { return Ok(None) };
+                let hit = self.evaluate(&trace)?;
+                // Before it takes a place in the answer: the further spans may lower its rank, or fail the query.
+                if hit.is_some() && shard.has_distant_spans(&id)? {
+                    return self.evaluate_whole(position, id, reader);
+                }
+                Ok(hit)
+            };
+            if let Some(hit) = if_it_fits(evaluate())? {
+                hit.into_iter().try_for_each(|hit| self.newest().push(hit))?;
+                continue;
             }
-            hit.into_iter().try_for_each(|hit| self.newest().push(hit))?;
+            joiner.reset();
+            let pieces = if shard.has_distant_spans(&id)? {
+                self.views[position].traces.trace_pieces(&self.tenant, id, &self.limits.memory)?
+            } else {
+                shard.trace_pieces(&chunk, id)?
+            };
+            self.newest().postpone((latest_ns, id), pieces)?;
         }
         Ok(ControlFlow::Continue(()))
     }
@@ -142,6 +150,33 @@ impl Job for Search {
 impl Search {
     fn newest(&self) -> MutexGuard<'_, Newest> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Evaluates the large traces that may still get into the answer.
+    fn take_large(&self, pipeline: &Pipeline, reader: &mut SpanReader, frames: &mut Frames<'_, '_>) -> Result<()> {
+        let mut large = std::mem::take(&mut self.newest().large);
+        large.sort_unstable_by_key(|(rank, _)| Reverse(*rank));
+        for ((_, id), pieces) in large.into_iter().take_while(|(rank, _)| *rank >= self.newest().cutoff()) {
+            let trace = LargeTrace::survey(pieces, reader, &self.limits)?;
+            if (trace.size.first_ns, id) < self.newest().cutoff() {
+                continue;
+            }
+            reader.metrics.inspected_traces += 1;
+            let is_by_span =
+                self.selector.is_by_span() && !Reads::of_pipeline(pipeline).selected.into_iter().any(needs_tree);
+            let question = Question { plan: &self.plan, tags: self.tags.as_ref(), bounds: self.bounds, is_by_span };
+            match trace.search(&question, reader)? {
+                Verdict::Miss => {}
+                Verdict::Hit { hit, is_shortened } => {
+                    self.newest().push(hit)?;
+                    if is_shortened {
+                        frames.shortened(&trace)?;
+                    }
+                }
+                Verdict::TooLarge => frames.skipped(&trace)?,
+            }
+        }
+        Ok(())
     }
 
     fn evaluate(&self, trace: &Trace) -> Result<Option<TraceHit>> {
@@ -154,6 +189,13 @@ impl Search {
 
     /// Evaluates a trace with all its spans, also those far from the range.
     fn evaluate_whole(&self, shard: usize, id: TraceId, reader: &mut SpanReader) -> Result<Option<TraceHit>> {
+        // Counts first, because the lookup keeps all pieces open.
+        let memory = &self.limits.memory;
+        let pieces = self.views[shard].traces.trace_pieces(&self.tenant, id, memory)?;
+        let mut room = joined_spans_max(memory);
+        for batch in pieces.batches() {
+            room = room.checked_sub(batch?.len()).ok_or_else(|| too_large(memory))?;
+        }
         let rows = self.views[shard].traces.trace(&self.tenant, &id, &self.limits.memory)?;
         reader.assemble(&rows, id, &self.plan)?.map_or(Ok(None), |(trace, _held)| self.evaluate(&trace))
     }
@@ -202,10 +244,18 @@ fn add_split(chunk: &SpanChunk<'_>, rows: &Mask, candidates: &mut Vec<Rank>) -> 
 struct Newest {
     limit: usize,
     hits: BTreeMap<Rank, TraceHit>,
+    /// Traces that are too large for a thread, each with the best rank that it can have.
+    large: Vec<(Rank, TracePieces)>,
     held: Charge,
 }
 
 impl Newest {
+    fn postpone(&mut self, rank: Rank, pieces: TracePieces) -> Result<()> {
+        self.held.add(pieces.memory_bytes() as u64)?;
+        self.large.push((rank, pieces));
+        Ok(())
+    }
+
     fn push(&mut self, hit: TraceHit) -> Result<()> {
         self.held.add(hit.weight())?;
         self.hits.insert((hit.start_ns, hit.trace_id), hit);

@@ -37,16 +37,10 @@ pub(super) fn series(ask: &Series, shards: Shards<'_>, frames: &mut Frames<'_, '
                 Compare::new(selection, grid, ask.exemplars, weights)?,
                 counted.pipeline,
                 spans,
-                frames.limits,
+                frames,
                 &mut metrics,
             )?,
-            None => visit(
-                Measure::new(&counted, grid, ask, weights)?,
-                counted.pipeline,
-                spans,
-                frames.limits,
-                &mut metrics,
-            )?,
+            None => visit(Measure::new(&counted, grid, ask, weights)?, counted.pipeline, spans, frames, &mut metrics)?,
         };
         partials.into_iter().try_for_each(|counts| counts.send(function, frames))?;
     }

@@ -87,7 +87,7 @@ pub(super) fn names(ask: &Tags, shards: Shards<'_>, frames: &mut Frames<'_, '_>)
     let names = Names { scopes, limit: ask.bounds.limit() };
     let filter = or_all(lenient::filter(&ask.filter)?)?.bound(&frames.limits.sets)?;
     let mut metrics = SearchMetrics::default();
-    let partials = visit(names, searched(&filter)?, (shards, ask.bounds.range()), frames.limits, &mut metrics)?;
+    let partials = visit(names, searched(&filter)?, (shards, ask.bounds.range()), frames, &mut metrics)?;
     let mut truncated = false;
     for (scope, found) in partials.into_iter().flat_map(|found| found.0) {
         found.check()?;
@@ -116,7 +116,7 @@ pub(super) fn values(ask: &TagValues, shards: Shards<'_>, frames: &mut Frames<'_
                 FieldValues { field, limit },
                 searched(&filter)?,
                 (shards, range),
-                limits,
+                frames,
                 &mut metrics,
             )?);
             continue;

@@ -19,7 +19,7 @@ use crate::traceql::parser::{parse, parse_field};
 pub(super) fn values(ask: &Values, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
     let (key, query) = (Key(parse_field(&ask.field)?), parse(&ask.query)?);
     let spans = (shards, ask.bounds.range());
-    let partials = visit(key, searched(&query)?, spans, frames.limits, &mut SearchMetrics::default())?;
+    let partials = visit(key, searched(&query)?, spans, frames, &mut SearchMetrics::default())?;
     let mut all = partials.iter().flat_map(ValueSet::texts);
     all.try_for_each(|value| frames.value(ValueMessage { tag_type: 0, value }))
 }

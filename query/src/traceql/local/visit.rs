@@ -2,23 +2,25 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use trine_store::rows::{Mask, SpanChunk, SpanChunks, TraceId};
+use trine_store::rows::{Mask, SpanChunk, SpanChunks, TraceId, TracePieces};
 
 use super::Shards;
 use super::chunks::Chunks;
+use super::frames::Frames;
 use crate::cold::Window;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
-use crate::memory::Account;
+use crate::memory::{Account, Charge};
 use crate::parallel::{self, Job};
 use crate::traceql::ast::{Field, Pipeline};
-use crate::traceql::columns::{Filter, Selector, Traces, is_own};
+use crate::traceql::columns::{Filter, Selector, Traces, is_own, needs_tree};
 use crate::traceql::conditions;
 use crate::traceql::eval::Plan;
 use crate::traceql::eval::lookup::At;
 use crate::traceql::eval::pipeline::{add_columns, needs_of};
+use crate::traceql::large::LargeTrace;
 use crate::traceql::model::SearchMetrics;
-use crate::traceql::source::{Columns, Range, SpanReader};
+use crate::traceql::source::{Columns, Range, SpanReader, if_it_fits};
 use crate::traceql::trace::Trace;
 
 /// Spans that are copied at a time where each counts by itself.
@@ -54,9 +56,10 @@ pub(super) fn visit<V: Visitor>(
     visitor: V,
     pipeline: &Pipeline,
     (shards, range): (Shards<'_>, Range),
-    limits: &FragmentLimits,
+    frames: &mut Frames<'_, '_>,
     metrics: &mut SearchMetrics,
 ) -> Result<Vec<V::Partial>> {
+    let limits = frames.limits;
     let mut plan = Plan::of_pipeline(pipeline)?;
     let fields = visitor.fields();
     fields.iter().for_each(|field| needs_of(field, &mut plan.needs));
@@ -76,7 +79,19 @@ pub(super) fn visit<V: Visitor>(
         plan,
         range,
     });
-    let lanes = parallel::run(&job, limits)?;
+    let mut lanes = parallel::run(&job, limits)?;
+    let is_by_span = job.selector.is_by_span() && !fields.iter().any(needs_tree);
+    for Lane { reader, partial, large } in &mut lanes {
+        for (pieces, _held) in std::mem::take(large) {
+            let trace = LargeTrace::survey(pieces, reader, limits)?;
+            reader.metrics.inspected_traces += 1;
+            if !trace
+                .each_match(&job.plan, is_by_span, reader, &mut |spans, matches| job.show(spans, matches, partial))?
+            {
+                frames.skipped(&trace)?;
+            }
+        }
+    }
     lanes.iter().for_each(|lane| metrics.add(lane.reader.metrics));
     metrics.inspected_bytes += job.chunks.bytes_decompressed();
     Ok(lanes.into_iter().map(|lane| lane.partial).collect())
@@ -95,6 +110,8 @@ struct Visit<V> {
 struct Lane<V: Visitor> {
     reader: SpanReader,
     partial: V::Partial,
+    /// Large traces wait until the threads have ended, because each may need most of the query's memory.
+    large: Vec<(TracePieces, Charge)>,
 }
 
 impl<V: Visitor> Job for Visit<V> {
@@ -109,7 +126,11 @@ impl<V: Visitor> Job for Visit<V> {
     }
 
     fn begin(&self) -> Lane<V> {
-        Lane { reader: SpanReader::new(&self.limits.memory), partial: self.visitor.begin(&self.limits.memory) }
+        Lane {
+            reader: SpanReader::new(&self.limits.memory),
+            partial: self.visitor.begin(&self.limits.memory),
+            large: Vec::new(),
+        }
     }
 
     fn take(&self, at: usize, lane: &mut Lane<V>) -> Result<ControlFlow<()>> {
@@ -174,11 +195,27 @@ impl<V: Visitor> Visit<V> {
         let mut joiner = shard.joiner(chunk);
         for id in traces.iter().map(|at| table.traces[at as usize].id) {
             self.limits.stop.check()?;
-            let Some((trace, _held)) = lane.reader.trace(&mut joiner, id, &self.plan)? else { continue };
-            for position in self.plan.spans(&trace)? {
-                if (self.range.start_ns..=self.range.end_ns).contains(&trace.spans[position].row.time_ns) {
-                    self.visitor.span(At::new(&trace, position), id, &mut lane.partial)?;
+            let found = if_it_fits(lane.reader.trace(&mut joiner, id, &self.plan))?;
+            match found {
+                Some(Some((trace, _held))) => self.show(&trace, self.plan.spans(&trace)?, &mut lane.partial)?,
+                Some(None) => {}
+                None => {
+                    joiner.reset();
+                    let pieces = shard.trace_pieces(chunk, id)?;
+                    let held = self.limits.memory.charge(pieces.memory_bytes() as u64)?;
+                    lane.large.push((pieces, held));
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Hands those of some spans to the visitor that start in the range.
+    fn show(&self, trace: &Trace, positions: Vec<usize>, partial: &mut V::Partial) -> Result<()> {
+        for position in positions {
+            trace.check(position)?;
+            if (self.range.start_ns..=self.range.end_ns).contains(&trace.span_start_ns(position)) {
+                self.visitor.span(At::new(trace, position), trace.id, partial)?;
             }
         }
         Ok(())

@@ -78,15 +78,14 @@ impl IdMerge {
 
 /// All spans of some traces, each by start. Every piece is opened at most once.
 pub(crate) fn lookup(
-    (sections, heads): (Vec<Section>, impl Iterator<Item = SpanSource>),
+    stored: (Vec<Section>, impl Iterator<Item = SpanSource>),
     ids: &BTreeSet<TraceId>,
     expired_ns: i64,
     reading: &Arc<Reading>,
 ) -> Result<Vec<TraceRows>> {
     let mut traces: BTreeMap<TraceId, Joining> = ids.iter().map(|id| (*id, Joining::default())).collect();
     let mut rank = 0;
-    let mut take = |source: SpanSource, pieces: Option<BTreeSet<u32>>| -> Result<()> {
-        let pieces = pieces.map_or_else(|| candidates(&source, ids, reading), Ok)?;
+    each_source(stored, ids, reading, |source, pieces| {
         source.read_ahead(pieces.iter().map(|at| *at as usize))?;
         for at in pieces {
             let piece = source.piece(at as usize)?.open(&source.streams(std::iter::empty())?, reading)?;
@@ -104,18 +103,31 @@ pub(crate) fn lookup(
             rank += 1;
         }
         Ok(())
-    };
-    for section in sections {
-        let pieces = pieces_with(&section, ids)?;
-        if pieces.as_ref().is_none_or(|pieces| !pieces.is_empty()) {
-            take(SpanSource::stored(section)?, pieces)?;
-        }
-    }
-    heads.into_iter().try_for_each(|source| take(source, None))?;
+    })?;
     traces
         .into_iter()
         .map(|(trace_id, mut trace)| Ok(TraceRows { trace_id, rows: trace.finish(expired_ns)? }))
         .collect()
+}
+
+/// Calls `take` with the sources in log order, and with their pieces that may have spans of the traces.
+pub(super) fn each_source(
+    (sections, mut heads): (Vec<Section>, impl Iterator<Item = SpanSource>),
+    ids: &BTreeSet<TraceId>,
+    reading: &Arc<Reading>,
+    mut take: impl FnMut(SpanSource, BTreeSet<u32>) -> Result<()>,
+) -> Result<()> {
+    let mut offer = |source: SpanSource, pieces: Option<BTreeSet<u32>>| -> Result<()> {
+        let pieces = pieces.map_or_else(|| candidates(&source, ids, reading), Ok)?;
+        if pieces.is_empty() { Ok(()) } else { take(source, pieces) }
+    };
+    for section in sections {
+        let pieces = pieces_with(&section, ids)?;
+        if pieces.as_ref().is_none_or(|pieces| !pieces.is_empty()) {
+            offer(SpanSource::stored(section)?, pieces)?;
+        }
+    }
+    heads.try_for_each(|source| offer(source, None))
 }
 
 /// Whether a section may have spans of the traces.

@@ -13,16 +13,17 @@ use super::by_id::may_have;
 use super::chunk::SpanChunk;
 use super::index::trace_key;
 use super::join::Joining;
+use super::pieces::{TracePieces, joined_spans_max};
 use super::sieve;
 use super::source::{PIECES_AHEAD, SpanSource};
 use super::splits::{Address, Splits};
-use crate::memory::Charge;
+use crate::memory::{Charge, Exceeded};
 use crate::model::{Scope, intrinsic, slot_of_trace};
 use crate::read_at::ReadAhead;
 use crate::read_at::without_waiting;
 use crate::rows::block::Section;
 use crate::rows::columns::{Chunk, Mask};
-use crate::rows::error::Result;
+use crate::rows::error::{Error, Result};
 use crate::rows::granule::init;
 use crate::rows::piece::{ClosedPiece, Outline};
 use crate::rows::reading::{Form, Reading, fingerprint};
@@ -33,6 +34,8 @@ use crate::rows::scan::{AttrTest, RowScan};
 const JOINED_BYTES: u64 = 64;
 /// Spans of other chunks that a [`Joiner`] keeps open from one trace to the next.
 const OPEN_ROWS_MAX: u32 = 1 << 16;
+/// Rows of open pieces that take the memory of one copied span.
+const OPEN_ROWS_PER_SPAN: usize = 16;
 
 /// The chunks with a span that overlaps the time range of a scan. Threads may share it.
 #[derive(Debug)]
@@ -312,6 +315,16 @@ impl SpanChunks {
         Joiner { chunks: self, chunk, others: BTreeMap::new(), joining: Joining::default() }
     }
 
+    /// Lists the pieces that a [`Joiner`] would join for a trace of the chunk.
+    pub fn trace_pieces(&self, chunk: &SpanChunk<'_>, id: TraceId) -> Result<TracePieces> {
+        let mut sources = Vec::new();
+        for same in self.pieces_of(&id, chunk.address)?.chunk_by(|a, b| a.source == b.source) {
+            let pieces = Vec::from_iter(same.iter().map(|address| address.piece));
+            sources.push((self.sources[same[0].source as usize].clone(), pieces));
+        }
+        Ok(TracePieces { id, sources, expired_ns: self.scan.expired_ns, reading: self.reading.clone() })
+    }
+
     /// All pieces of a trace in log order. Each part leads to its neighbours, so every part gives the same list.
     fn pieces_of(&self, id: &TraceId, known: Address) -> Result<Vec<Address>> {
         let mut pieces = vec![known];
@@ -356,6 +369,9 @@ pub struct Joiner<'c> {
 impl Joiner<'_> {
     /// All spans of a trace by start, without repeated and expired ones. Returns `None` if another chunk has asked for
     /// the trace before, so a query sees each trace once.
+    ///
+    /// A large trace fails with [`Exceeded::Query`] before it fills the account, which other threads need too.
+    /// It counts as claimed, and the caller reads it with [`SpanChunks::trace_pieces`].
     pub fn claim(&mut self, id: &TraceId) -> Result<Option<RowBatch>> {
         let pieces = self.chunks.pieces_of(id, self.chunk.address)?;
         if pieces.len() > 1 {
@@ -368,6 +384,9 @@ impl Joiner<'_> {
         if self.others.values().map(|other| other.rows()).sum::<u32>() > OPEN_ROWS_MAX {
             self.others.clear();
         }
+        let memory = &self.chunks.scan.memory;
+        let spans_max = joined_spans_max(memory);
+        let mut open_rows = 0;
         for (rank, address) in pieces.into_iter().enumerate() {
             let part = match self.others.entry(address) {
                 _ if address == self.chunk.address => self.chunk,
@@ -376,8 +395,18 @@ impl Joiner<'_> {
             };
             let piece = part.piece()?;
             self.joining.found.extend(part.traces()?.rows_with_id(id).iter().map(|row| (rank, piece.clone(), *row)));
+            open_rows += part.rows() as usize;
+            if self.joining.found.len().max(open_rows / OPEN_ROWS_PER_SPAN) > spans_max {
+                return Err(Error::Memory(Exceeded::Query { bytes_max: memory.bytes_max() }));
+            }
         }
         self.joining.finish(self.chunks.scan.expired_ns).map(Some)
+    }
+
+    /// Closes all other pieces. Must follow a failed claim, whose spans would otherwise join the next trace.
+    pub fn reset(&mut self) {
+        self.others.clear();
+        self.joining = Joining::default();
     }
 }
 

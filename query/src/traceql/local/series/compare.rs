@@ -156,13 +156,13 @@ impl Visitor for Compare {
             counts.once.get_or_insert_default().enter(trace_id);
         }
         let row = &at.span.row;
-        let is_selected = (self.range.0..=self.range.1).contains(&row.time_ns)
+        let is_selected = (self.range.0..=self.range.1).contains(&at.start_ns())
             && self.condition.as_ref().map_or(Ok(true), |condition| condition.holds(at))?;
         let span = Alike {
             is_selected,
             count: self.weights.of_span(at),
             traces: &[0],
-            time_ns: row.time_ns,
+            time_ns: at.start_ns(),
             trace_id: &|| Ok(trace_id),
         };
         self.intrinsics.iter().try_for_each(|(field, name)| count(["", name], &at.field(field), span, counts))?;

@@ -49,6 +49,8 @@ pub(super) struct Counts {
     pub(super) compared: HashMap<String, usize>,
     /// Set while traces are counted instead of spans.
     pub(super) once: Option<Once>,
+    /// Further series are not counted; 0 for no limit.
+    pub(super) series_max: u32,
     series: HashMap<Vec<u8>, Counting>,
     grid: Grid,
     sum: Sum,
@@ -66,6 +68,7 @@ impl Counts {
             key: Vec::new(),
             compared: HashMap::new(),
             once: None,
+            series_max: 0,
             series: HashMap::new(),
             grid,
             sum,
@@ -93,6 +96,7 @@ impl Counts {
         let has_few_series = number < self.exemplars;
         let series = match self.series.entry_ref(&self.key[..]) {
             EntryRef::Occupied(known) => known.into_mut(),
+            EntryRef::Vacant(_) if (1..=number).contains(&self.series_max) => return Ok(()),
             EntryRef::Vacant(place) => {
                 self.held.add((2 * self.key.len() + SERIES_BYTES) as u64)?;
                 place.insert(Counting { number, labels: labels(), power: spans.power, ..Counting::default() })

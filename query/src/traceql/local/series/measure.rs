@@ -35,6 +35,7 @@ pub(super) struct Measure {
     sum: Sum,
     grid: Grid,
     exemplars: u32,
+    series_max: u32,
     weights: Weights,
     no_cache: bool,
     /// Names the function among kept tallies.
@@ -59,7 +60,7 @@ fn unmeasured(time_ns: i64, count: f64) -> Spans {
 
 impl Measure {
     pub(super) fn new(counted: &Counted<'_>, grid: Grid, ask: &Series, weights: Weights) -> Result<Self> {
-        let Series { exemplars, no_cache, .. } = *ask;
+        let Series { exemplars, series_max, no_cache, .. } = *ask;
         let Counted { pipeline, function, by } = counted;
         let is_histogram =
             matches!(function, MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_));
@@ -81,6 +82,7 @@ impl Measure {
             sum,
             grid,
             exemplars,
+            series_max,
             weights,
             no_cache,
             name,
@@ -219,7 +221,9 @@ impl Visitor for Measure {
     }
 
     fn begin(&self, memory: &Account) -> Counts {
-        Counts::new(self.grid, self.sum, self.exemplars, memory)
+        let mut counts = Counts::new(self.grid, self.sum, self.exemplars, memory);
+        counts.series_max = self.series_max;
+        counts
     }
 
     fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, counts: &mut Counts) -> Result<()> {
@@ -254,7 +258,7 @@ impl Visitor for Measure {
             counts.once.get_or_insert_default().enter(trace_id);
         }
         let found = self.measured.as_ref().map(|field| at.first(field));
-        let Some(span) = self.one_span(at.span.row.time_ns, self.weights.of_span(at), found) else { return Ok(()) };
+        let Some(span) = self.one_span(at.start_ns(), self.weights.of_span(at), found) else { return Ok(()) };
         let values: Vec<Val<'_>> = self.by.iter().map(|field| at.first(field)).collect();
         counts.key.clear();
         values.iter().for_each(|value| value.push_key(&mut counts.key));
