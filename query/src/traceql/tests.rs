@@ -3,6 +3,7 @@ mod corpus;
 mod deleted;
 mod evaluate;
 mod generate;
+mod large;
 mod metrics;
 mod odd;
 mod roundtrip;

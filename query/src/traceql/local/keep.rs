@@ -151,7 +151,7 @@ impl<'a> Search<'a> {
                     if let Some(judged) = if_it_fits(self.judge(&mut joiner, id, verdict, &mut reader))? {
                         judged
                     } else {
-                        joiner.reset();
+                        joiner.reset()?;
                         let large = LargeTrace::survey(shard.trace_pieces(&chunk, id)?, &mut reader, self.limits)?;
                         (self.judge_large(&large, verdict, &mut reader)?, None)
                     };
@@ -170,7 +170,8 @@ impl<'a> Search<'a> {
             match take() {
                 Err(Error::Memory(Exceeded::Query { .. })) if self.ask.is_lenient => {
                     left_out += 1;
-                    joiner.reset();
+                    // The old one may still have pieces of that trace open.
+joiner = shard.joiner(&chunk);
                 }
                 taken => taken?,
             }

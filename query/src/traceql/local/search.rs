@@ -135,7 +135,7 @@ impl Job for Search {
                 hit.into_iter().try_for_each(|hit| self.newest().push(hit))?;
                 continue;
             }
-            joiner.reset();
+            joiner.reset()?;
             let pieces = if shard.has_distant_spans(&id)? {
                 self.views[position].traces.trace_pieces(&self.tenant, id, &self.limits.memory)?
             } else {

@@ -200,7 +200,7 @@ impl<V: Visitor> Visit<V> {
                 Some(Some((trace, _held))) => self.show(&trace, self.plan.spans(&trace)?, &mut lane.partial)?,
                 Some(None) => {}
                 None => {
-                    joiner.reset();
+                    joiner.reset()?;
                     let pieces = shard.trace_pieces(chunk, id)?;
                     let held = self.limits.memory.charge(pieces.memory_bytes() as u64)?;
                     lane.large.push((pieces, held));

@@ -312,7 +312,7 @@ impl SpanChunks {
 
     /// Begins to put traces of a chunk together.
     pub fn joiner<'c>(&'c self, chunk: &'c SpanChunk<'c>) -> Joiner<'c> {
-        Joiner { chunks: self, chunk, others: BTreeMap::new(), joining: Joining::default() }
+        Joiner { chunks: self, chunk, others: BTreeMap::new(), joining: Joining::default(), has_claimed: false }
     }
 
     /// Lists the pieces that a [`Joiner`] would join for a trace of the chunk.
@@ -364,6 +364,8 @@ pub struct Joiner<'c> {
     chunk: &'c SpanChunk<'c>,
     others: BTreeMap<Address, SpanChunk<'c>>,
     joining: Joining,
+    /// Whether the latest claim came so far that no other chunk gets its trace.
+    has_claimed: bool,
 }
 
 impl Joiner<'_> {
@@ -373,6 +375,7 @@ impl Joiner<'_> {
     /// A large trace fails with [`Exceeded::Query`] before it fills the account, which other threads need too.
     /// It counts as claimed, and the caller reads it with [`SpanChunks::trace_pieces`].
     pub fn claim(&mut self, id: &TraceId) -> Result<Option<RowBatch>> {
+        self.has_claimed = false;
         let pieces = self.chunks.pieces_of(id, self.chunk.address)?;
         if pieces.len() > 1 {
             let (joined, held) = &mut *self.chunks.joined.lock().unwrap_or_else(PoisonError::into_inner);
@@ -384,8 +387,9 @@ impl Joiner<'_> {
         if self.others.values().map(|other| other.rows()).sum::<u32>() > OPEN_ROWS_MAX {
             self.others.clear();
         }
-        let memory = &self.chunks.scan.memory;
-        let spans_max = joined_spans_max(memory);
+        self.has_claimed = true;
+        let spans_max = joined_spans_max(&self.chunks.scan.memory);
+        let open_rows_max = spans_max.saturating_mul(OPEN_ROWS_PER_SPAN).max(OPEN_ROWS_MAX as usize);
         let mut open_rows = 0;
         for (rank, address) in pieces.into_iter().enumerate() {
             let part = match self.others.entry(address) {
@@ -396,17 +400,23 @@ impl Joiner<'_> {
             let piece = part.piece()?;
             self.joining.found.extend(part.traces()?.rows_with_id(id).iter().map(|row| (rank, piece.clone(), *row)));
             open_rows += part.rows() as usize;
-            if self.joining.found.len().max(open_rows / OPEN_ROWS_PER_SPAN) > spans_max {
-                return Err(Error::Memory(Exceeded::Query { bytes_max: memory.bytes_max() }));
+            if self.joining.found.len() > spans_max || open_rows > open_rows_max {
+                return Err(self.too_large());
             }
         }
         self.joining.finish(self.chunks.scan.expired_ns).map(Some)
     }
 
     /// Closes all other pieces. Must follow a failed claim, whose spans would otherwise join the next trace.
-    pub fn reset(&mut self) {
+    /// Fails if the memory ran out before the trace was claimed, because the query could then see it twice.
+    pub fn reset(&mut self) -> Result<()> {
         self.others.clear();
         self.joining = Joining::default();
+        if self.has_claimed { Ok(()) } else { Err(self.too_large()) }
+    }
+
+    fn too_large(&self) -> Error {
+        Error::Memory(Exceeded::Query { bytes_max: self.chunks.scan.memory.bytes_max() })
     }
 }
 
