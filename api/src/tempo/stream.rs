@@ -9,6 +9,7 @@ use axum::Router;
 use futures::stream::{self, StreamExt};
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status};
+use trine_query::aside;
 use trine_query::fragment::Language;
 use trine_query::scatter::QueryContext;
 use trine_query::traceql::{self, MetricsAnswer, SearchAnswer, SearchQuery, SearchRequest, TagScope};
@@ -98,7 +99,7 @@ impl Querier {
         let started = Instant::now();
         let querier = self.clone();
         let mut messages = paced(|pending| async move {
-            let outcome = run(querier.clone(), pending).await;
+            let outcome = aside::run(Box::pin(run(querier.clone(), pending))).await;
             querier.count(operation, started, &outcome);
             outcome
         });

@@ -2,7 +2,7 @@
 use http::StatusCode;
 use prost::Message as _;
 use trine_query::scatter::QueryContext;
-use trine_query::stop::off_thread;
+use trine_query::stop::{Stop, off_thread};
 use trine_query::traceql::{self, TraceAnswer};
 use trine_store::model::{Attr, Scope, Value};
 
@@ -118,6 +118,7 @@ pub(super) async fn v2(call: Call) -> Outcome {
     if let Some(filter) = filter {
         let spans = std::mem::take(&mut answer.spans);
         let _tree = ctx.memory.charge(spans.len() as u64 * FILTER_BYTES).map_err(trine_query::Error::from)?;
+        let filter = filter.with_stop(Stop::at(ctx.deadline));
         let filtered = off_thread(&ctx, move || filter.apply(spans)).await?;
         answer.spans = filtered.spans;
         reasons.extend(filtered.is_partial.then(|| FILTERED.to_owned()));

@@ -72,10 +72,10 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         }
         "logql_frame" => framed(Language::LogQl, 12),
         "traceql_frame" => {
-let skipped: &[u8] = b"\x08\x01\x4a\x0b\x0a\x01\x07\x10\x03\x18\x02\x20\x04\x28\x01";
-let large = [0_u8, 1].map(|choice| [&[choice][..], &split::join([skipped])].concat());
-[framed(Language::TraceQl, 2), large.to_vec()].concat()
-}
+            let skipped: &[u8] = b"\x08\x01\x4a\x0b\x0a\x01\x07\x10\x03\x18\x02\x20\x04\x28\x01";
+            let large = [0_u8, 1].map(|choice| [&[choice][..], &split::join([skipped])].concat());
+            [framed(Language::TraceQl, 2), large.to_vec()].concat()
+        }
         "remote_write_v1" => vec![sample::metrics(sample::NOW_S), exemplar_and_histogram()],
         "remote_write_v2" => vec![write_request_v2()],
         "snappy" => vec![sample::snappy(b"some text, some text"), b"\x14\x10hello\x3d\x05\x00".to_vec()],

@@ -1,5 +1,6 @@
 //! Reduces one trace to the spans that a filter `{ … }` picks, with what hangs around them.
 use crate::error::{Error, Result};
+use crate::stop::Stop;
 use crate::traceql::ast::{Body, Field, FieldExpr, Intrinsic, SpansetExpr, Stage};
 use crate::traceql::eval::Plan;
 use crate::traceql::model::SpanRow;
@@ -23,6 +24,7 @@ pub struct Around {
 pub struct TraceFilter {
     plan: Plan,
     around: Around,
+    stop: Option<Stop>,
 }
 
 /// A filtered trace.
@@ -52,16 +54,22 @@ impl TraceFilter {
                 let name = field.bare_name();
                 Err(invalid(format!("intrinsic is not supported by this filter: {name:?}")))
             }
-            None => Ok(Self { plan: Plan::new(&query)?, around }),
+            None => Ok(Self { plan: Plan::new(&query)?, around, stop: None }),
         }
+    }
+
+    /// Lets [`Self::apply`] pause and end early.
+    pub fn with_stop(self, stop: Stop) -> Self {
+        Self { stop: Some(stop), ..self }
     }
 
     /// Keeps the spans of one trace that the filter wants.
     pub fn apply(&self, spans: Vec<SpanRow>) -> Result<FilteredTrace> {
         let id = spans.first().and_then(|s| s.trace_id().try_into().ok()).unwrap_or_default();
-        let Some(trace) = Trace::assemble(id, spans, self.plan.needs)? else {
+        let Some(mut trace) = Trace::assemble(id, spans, self.plan.needs)? else {
             return Ok(FilteredTrace { spans: Vec::new(), is_partial: false });
         };
+        trace.stop = self.stop.clone();
         let keep = kept(&trace, &self.plan.spans(&trace)?, self.around);
         let is_partial = keep.contains(&false);
         let spans = trace.spans.into_iter().zip(keep).filter(|(_, keep)| *keep).map(|(span, _)| span.row).collect();

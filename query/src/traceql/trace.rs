@@ -56,8 +56,8 @@ pub(crate) struct Trace {
     /// By start, then span id, then kind. A packed trace has that order in `packed`, and its shared spans here.
     pub(crate) spans: Vec<Span>,
     packed: Vec<Packed>,
-    /// Only a packed trace takes so long that its evaluation must be able to end early.
-    stop: Option<Stop>,
+    /// Set where the evaluation may take long.
+    pub(crate) stop: Option<Stop>,
     /// The place of each span.
     pub(crate) tree: Tree,
     /// The earliest span without a parent id.

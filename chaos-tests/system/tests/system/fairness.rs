@@ -1,4 +1,5 @@
 //! No tenant, client or slow node can stop the work of the others.
+mod large_trace;
 mod rules;
 mod series;
 mod slots;

@@ -13,7 +13,7 @@ use super::slices::{OnSlice, Slices};
 use crate::error::{Error, Result};
 use crate::memory::{Charge, Exceeded};
 use crate::scatter::{Completeness, QueryContext, Scatter, filtered};
-use crate::stop::off_thread;
+use crate::stop::{Stop, off_thread};
 use crate::traceql::ast::{Body, MetricsExpr, MetricsFunction, Query, Static};
 use crate::traceql::counting::{Grid, Sum, counted};
 use crate::traceql::filters;
@@ -254,8 +254,10 @@ impl<'a> Run<'a> {
         let held = self.ctx.memory.charge(bytes)?;
         let expr = Arc::clone(&self.expr);
         let (series_max, exemplars) = (self.request.series_max, self.exemplars);
+        let stop = Stop::at(self.ctx.deadline);
         let (series, truncated) = off_thread(self.ctx, move || {
-            let mut series = evaluate(&expr, grid, &mut namesakes::unite(&expr, partials)?.into_iter())?;
+            let mut series = evaluate(&expr, grid, &stop, &mut namesakes::unite(&expr, partials)?.into_iter())?;
+            stop.check()?;
             series.sort_by(combine::by_labels);
             let truncated = series_max > 0 && series.len() > series_max;
             if truncated {
@@ -265,6 +267,8 @@ impl<'a> Run<'a> {
             Ok((series, truncated))
         })
         .await?;
+        // Small frames make large series, which the caller renders next.
+        crate::aside::weigh(self.ctx, bytes).await?;
         let completeness = self.completeness.clone();
         Ok(MetricsAnswer { series, truncated, metrics: self.metrics, completeness, held: Some(Arc::new(held)) })
     }
@@ -340,28 +344,30 @@ fn add_cell(cells: &mut BTreeMap<u32, (f64, f64)>, sum: Sum, bucket: u32, (count
 fn evaluate(
     expr: &MetricsExpr,
     grid: Grid,
+    stop: &Stop,
     partials: &mut impl Iterator<Item = Partials>,
 ) -> Result<Vec<MetricsSeries>> {
+    stop.check()?;
     Ok(match expr {
         MetricsExpr::Aggregate { function, by, .. } => {
             let partials = partials.next().unwrap_or_default();
             let decoded = partials.into_iter().map(|(labels, partial)| Ok((decode_pairs(&labels)?, partial)));
-            finish::series(function, by, grid, decoded.collect::<Result<_>>()?)
+            finish::series(function, by, grid, decoded.collect::<Result<_>>()?, stop)?
         }
         MetricsExpr::Rank { input, bottom, n } => {
-            combine::rank(evaluate(input, grid, partials)?, *bottom, usize::try_from(*n).unwrap_or(0))
+            combine::rank(evaluate(input, grid, stop, partials)?, *bottom, usize::try_from(*n).unwrap_or(0))
         }
-        MetricsExpr::Filter { input, op, value } => combine::filter(evaluate(input, grid, partials)?, *op, value),
+        MetricsExpr::Filter { input, op, value } => combine::filter(evaluate(input, grid, stop, partials)?, *op, value),
         MetricsExpr::Math { op, left, right } => match (&**left, &**right) {
             (MetricsExpr::Number(number), right) => {
-                combine::with_number(evaluate(right, grid, partials)?, *op, number, true)
+                combine::with_number(evaluate(right, grid, stop, partials)?, *op, number, true)
             }
             (left, MetricsExpr::Number(number)) => {
-                combine::with_number(evaluate(left, grid, partials)?, *op, number, false)
+                combine::with_number(evaluate(left, grid, stop, partials)?, *op, number, false)
             }
             (left, right) => {
-                let left = evaluate(left, grid, partials)?;
-                combine::together(left, evaluate(right, grid, partials)?, *op)
+                let left = evaluate(left, grid, stop, partials)?;
+                combine::together(left, evaluate(right, grid, stop, partials)?, *op)
             }
         },
         MetricsExpr::Number(_) => Vec::new(),

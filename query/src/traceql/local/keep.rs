@@ -171,7 +171,7 @@ impl<'a> Search<'a> {
                 Err(Error::Memory(Exceeded::Query { .. })) if self.ask.is_lenient => {
                     left_out += 1;
                     // The old one may still have pieces of that trace open.
-joiner = shard.joiner(&chunk);
+                    joiner = shard.joiner(&chunk);
                 }
                 taken => taken?,
             }

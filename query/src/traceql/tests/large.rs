@@ -79,7 +79,14 @@ fn searches_and_metrics_have_the_results_of_a_query_without_a_bound() {
         assert_eq!(bounded, whole, "{query}");
     }
     for query in ["{} | count_over_time() by (rootName)", "{} >> {} | count_over_time() by (name)"] {
-        let request = MetricsRequest { query: query.into(), start_ns: 0, step_ns: 1_000_000, count: 5, exemplars: None, series_max: 0 };
+        let request = MetricsRequest {
+            query: query.into(),
+            start_ns: 0,
+            step_ns: 1_000_000,
+            count: 5,
+            exemplars: None,
+            series_max: 0,
+        };
         let [bounded, whole] = [small(true), context()].map(|ctx| {
             let series = block_on(traceql::metrics(&NODE, &ctx, &request)).expect(query).series;
             Vec::from_iter(series.into_iter().map(|one| (one.labels, one.samples)))
@@ -106,7 +113,8 @@ fn a_skipped_trace_is_named_and_fails_a_strict_query() {
 fn a_part_has_the_root_the_failure_the_filters_span_and_all_their_ancestors() {
     let filter = format!("{{ span:id = `{:016x}` }}", 5554);
     let answer = block_on(traceql::trace_with_filter(&NODE, &small(false), LARGE, &filter)).unwrap();
-    let ids = BTreeSet::from_iter(answer.spans.iter().map(|span| i64::from_be_bytes(span.span_id().try_into().unwrap())));
+    let ids =
+        BTreeSet::from_iter(answer.spans.iter().map(|span| i64::from_be_bytes(span.span_id().try_into().unwrap())));
     assert_eq!((answer.part.is_some(), answer.spans_total), (true, SPANS as u64));
     assert!([1, FAILED, 5554].iter().all(|id| ids.contains(id)), "{ids:?}");
     assert!(ids.iter().all(|id| *id == 1 || ids.contains(&(id / 2))), "{ids:?}");

@@ -37,7 +37,9 @@ async fn a_large_trace_is_searched_opened_in_part_and_deleted() {
     node.flush().await;
     let http = &node.http;
     let [start, end] = [-3600, 0].map(|s| (now_ms() / 1000 + s).to_string());
-    for (query, matched) in [("{}", LARGE), ("{} >> {}", LARGE - 1), ("{} | count() > 9", LARGE), ("{} | by(span:id)", 1)] {
+    for (query, matched) in
+        [("{}", LARGE), ("{} >> {}", LARGE - 1), ("{} | count() > 9", LARGE), ("{} | by(span:id)", 1)]
+    {
         let answer = http.json("/api/search", &[("q", query), ("start", &start), ("end", &end), ("limit", "1")]).await;
         assert_eq!(answer["traces"][0]["spanSet"]["matched"], matched, "{query}");
     }
@@ -47,7 +49,8 @@ async fn a_large_trace_is_searched_opened_in_part_and_deleted() {
     for route in ["/api/traces", "/api/v2/traces"] {
         for accept in ["application/json", "application/protobuf"] {
             for (trace, is_part) in [(6, false), (7, true)] {
-                let reply = http.get_with(&format!("{route}/{trace}"), &[], &[("accept", accept)]).await.success().unwrap();
+                let reply =
+                    http.get_with(&format!("{route}/{trace}"), &[], &[("accept", accept)]).await.success().unwrap();
                 let text = String::from_utf8_lossy(&reply.body);
                 let spans = text.matches(&format!("job{trace}")).count() as u64;
                 let marks = [text.contains("of its 16000 spans"), reply.headers.contains_key("x-trine-warning")];
@@ -65,7 +68,8 @@ async fn a_large_trace_is_searched_opened_in_part_and_deleted() {
         json!({"signal": "traces", "query": "{ name = `job7` }"}),
     ] {
         let headers = [("content-type", "application/json")];
-        let receipt = http.post("/trine/v1/deletions", &headers, body.to_string().into()).await.success().unwrap().json();
+        let receipt =
+            http.post("/trine/v1/deletions", &headers, body.to_string().into()).await.success().unwrap().json();
         assert_eq!(receipt["amount"]["spans"], LARGE, "{body}: {receipt}");
     }
     assert_eq!(http.get("/api/traces/7", &[]).await.status, 404);

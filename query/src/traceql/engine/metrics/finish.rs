@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use trine_store::model::Value;
 
 use super::{Exemplar, MetricsSeries, Partial};
+use crate::error::Result;
+use crate::stop::Stop;
 use crate::traceql::ast::{Field, MetricsFunction};
 use crate::traceql::counting::{Grid, INTEGERS, quantile};
 use crate::traceql::precise;
@@ -18,7 +20,8 @@ pub(super) fn series(
     by: &[Field],
     grid: Grid,
     mut partials: Vec<(Labels, Partial)>,
-) -> Vec<MetricsSeries> {
+    stop: &Stop,
+) -> Result<Vec<MetricsSeries>> {
     use MetricsFunction::*;
     if partials.is_empty() && by.is_empty() && matches!(function, Rate | CountOverTime) {
         // A count of all spans is 0 without any.
@@ -31,6 +34,7 @@ pub(super) fn series(
     let step_s = grid.step_ns as f64 / 1e9;
     let mut found = Vec::new();
     for (labels, Partial { powers, exemplars }) in partials {
+        stop.check()?;
         let labels = match by.first() {
             // Spans without any of the fields get a label, unless the function gives them one.
             Some(first) if labels.is_empty() && !matches!(function, HistogramOverTime(_) | QuantileOverTime(..)) => {
@@ -73,7 +77,7 @@ pub(super) fn series(
         let most = numbers.first().and_then(|n| usize::try_from(*n).ok()).unwrap_or(COMPARED);
         keep_largest(&mut found, most);
     }
-    found
+    Ok(found)
 }
 
 fn name_of(function: &MetricsFunction) -> &'static str {
