@@ -12,10 +12,12 @@
 //! pulse sleep wake                       one heartbeat for all idle groups; their leases; their first proposal
 //! confirm attest frontier memo           read points
 //! hand_over succession                   changes of leaders before a stop and after a crash
+//! ballots                                elections that need a slow disk
 //! bugs sim virtual_time fuzz             hooks for tests
 //! ```
 
 mod attest;
+mod ballots;
 #[cfg(debug_assertions)]
 mod bugs;
 mod commit_pace;

@@ -129,7 +129,7 @@ impl RaftLogStorage<TypeConfig> for DeviceLog {
         }
         let (done, wait) = awaited();
         self.device.set_mark(self.stream, Mark::Vote, encode_vote(vote), Some(done));
-        wait.await
+        self.progress.ballots.saving(wait).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {

@@ -22,6 +22,7 @@ use prost::Message as _;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status, Streaming};
 
+use crate::ballots::disown_early;
 use crate::commit_pace::paced;
 use crate::config::MultiConfig;
 use crate::connections::{Connections, Lane};
@@ -143,7 +144,7 @@ impl Peer {
         };
         Box::pin(async move {
             let _room = room;
-            append_outcome(reply?.await.map_err(|status| refused(&status))?)
+            self.appended(reply?.await.map_err(|status| refused(&status))?)
         })
     }
 
@@ -205,6 +206,35 @@ impl Peer {
         }
     }
 
+    /// Asks for a vote. The voter counts as late until it answers, because openraft may drop this call.
+    async fn ask_vote(&self, rpc: &VoteRequest<TypeConfig>, within: Duration) -> Result<VoteResponse<TypeConfig>, Rpc> {
+        let mut client = self.client(Lane::Control)?;
+        self.progress.ballots.note_request(self.target.0);
+        let reply = self.unary(RPCTypes::Vote, within, client.vote(self.vote_request(rpc))).await;
+        if !matches!(reply, Err(RPCError::Timeout(_))) {
+            self.progress.ballots.note_answer(self.target.0);
+        }
+        self.voted(&reply?)
+    }
+
+    /// The vote of a reply, as openraft may see it.
+    fn told(&self, vote: Vote) -> Vote {
+        disown_early(vote, self.replica.0, self.progress.held_vote())
+    }
+
+    fn voted(&self, reply: &proto::VoteReply) -> Result<VoteResponse<TypeConfig>, Rpc> {
+        let mut response = vote_outcome(reply)?;
+        response.vote = self.told(response.vote);
+        Ok(response)
+    }
+
+    fn appended(&self, reply: proto::AppendReply) -> Outcome {
+        Ok(match append_outcome(reply)? {
+            Err(StreamAppendError::HigherVote(vote)) => Err(StreamAppendError::HigherVote(self.told(vote))),
+            other => other,
+        })
+    }
+
     /// Opens the append stream. Its first message says whom it is for. `input` is polled no more once this has failed or what it
     /// returns is dropped.
     async fn open_stream(&self, input: Requests, within: Duration) -> Result<Appends, Rpc> {
@@ -242,7 +272,7 @@ impl Appends {
             match tokio::time::timeout(STALLED_AFTER, self.replies.message()).await {
                 Ok(Ok(Some(reply))) => {
                     self.answered += 1;
-                    return Some(append_outcome(reply));
+                    return Some(peer.appended(reply));
                 }
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => return Some(Err(refused(&status))),
@@ -264,7 +294,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let mut client = self.client(self.lane)?;
         let request = append_request(&rpc, Some(self.address()));
         let reply = self.unary(RPCTypes::AppendEntries, option.soft_ttl(), client.heartbeat(request)).await?;
-        Ok(match append_outcome(reply)? {
+        Ok(match self.appended(reply)? {
             // A request is taken whole or not at all.
             Ok(_) => AppendEntriesResponse::Success,
             Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
@@ -310,9 +340,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Result<VoteResponse<TypeConfig>, Rpc> {
-        let mut client = self.client(Lane::Control)?;
-        let call = client.vote(self.vote_request(&rpc));
-        vote_outcome(&self.unary(RPCTypes::Vote, option.soft_ttl(), call).await?)
+        self.ask_vote(&rpc, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -322,7 +350,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
         let mut client = self.client(Lane::Control)?;
         let call = client.pre_vote(self.vote_request(&rpc));
-        vote_outcome(&self.unary(RPCTypes::Vote, option.soft_ttl(), call).await?)
+        let response = self.voted(&self.unary(RPCTypes::Vote, option.hard_ttl(), call).await?)?;
+        let has_failed = self.progress.held_vote().is_some_and(|vote| !vote.committed);
+        if response.vote_granted && has_failed && self.progress.ballots.is_late(self.target.0) {
+            // An early vote: see `ballots`.
+            return self.ask_vote(&rpc, option.hard_ttl()).await;
+        }
+        Ok(response)
     }
 
     async fn full_snapshot(
@@ -350,7 +384,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             closed = cancel => return Err(StreamingError::Closed(closed)),
         };
         let vote = wire::vote(reply.vote.as_ref()).map_err(|error| NetworkError::new(&error))?;
-        Ok(SnapshotResponse::new(vote))
+        Ok(SnapshotResponse::new(self.told(vote)))
     }
 
     async fn transfer_leader(

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::ballots::Ballots;
 use crate::frontier::Frontier;
 use crate::type_config::{Entry, EntryPayload, LogId, Vote};
 
@@ -12,6 +13,7 @@ use crate::type_config::{Entry, EntryPayload, LogId, Vote};
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     pub(crate) frontier: Frontier,
+    pub(crate) ballots: Ballots,
     state: Mutex<State>,
     contact: Mutex<Contact>,
 }

@@ -86,7 +86,8 @@ fn beat(
             let hears_leader = metrics.current_leader.is_some() && silence < interval * 2;
             // The other followers stand within a lease and an election timeout.
             let defers = registry.defers_elections.load(Ordering::Relaxed) && silence < opened.config.election_max * 3;
-            return (!pulses.is_waiting(now) && !hears_leader && !defers, false);
+            let waits = pulses.is_waiting(now) || hears_leader || defers || opened.progress.ballots.is_resting();
+            return (!waits, false);
         }
         let Some(sleepers) = sleepers else { return (true, false) };
         let may_sleep = pulses.may_sleep(metrics);
@@ -104,6 +105,8 @@ fn beat(
     });
     if opened.has_timer.swap(needs_timer, Ordering::Relaxed) != needs_timer {
         opened.raft.runtime_config().tick(needs_timer);
+        // A core that waits for its disk still has older ticks in its queue.
+        opened.raft.runtime_config().elect(needs_timer);
     }
     if needs_heartbeat {
         // A core with a full queue must not hold up the other groups. It is asked again at the next beat.

@@ -350,7 +350,7 @@ impl RaftLogStorage<TypeConfig> for SledLog {
         self.progress.set_vote(*vote);
         let mut batch = sled::Batch::default();
         batch.insert(&mark_key(Mark::Vote), encode_vote(vote).as_ref());
-        self.write(batch).await
+        self.progress.ballots.saving(self.write(batch)).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -22,6 +22,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct MemoryDevice {
     streams: Mutex<HashMap<u64, Stream>>,
+    /// Time that the sync of a vote takes.
+    pub(crate) vote_delay: OnceLock<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -65,9 +67,12 @@ impl LogDevice for MemoryDevice {
 
     fn set_mark(&self, stream: u64, mark: Mark, value: Bytes, done: Option<Done>) {
         self.with(stream, |s| s.marks.insert(mark, value));
-        if let Some(done) = done {
+        let Some(done) = done else { return };
+        let Some(&delay) = self.vote_delay.get() else { return done(Ok(())) };
+        tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
             done(Ok(()));
-        }
+        });
     }
 
     fn truncate_from(&self, stream: u64, index: u64, done: Done) {

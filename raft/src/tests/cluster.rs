@@ -84,6 +84,25 @@ async fn a_leader_whose_port_is_closed_is_replaced_without_an_election_timeout()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_election_ends_although_a_needed_vote_takes_longer_than_its_timeout() {
+    let mut nodes = cluster(3).await;
+    let dead = open_everywhere(&mut nodes, GROUP).await;
+    let slow = (dead + 1) % 3;
+    // The slow node misses an entry, so only the third one can win.
+    nodes[slow].stop().await;
+    soon(nodes[dead].group(GROUP).propose(item(0, 0)).unwrap()).await.unwrap();
+    nodes[dead].stop().await;
+
+    // A vote waits for the running sync of 500 ms, and then for its own.
+    nodes[slow].device.vote_delay.set(Duration::from_secs(1)).unwrap();
+    nodes[slow].start().await;
+    introduce(&nodes);
+    nodes[slow].open(GROUP).await;
+    leader(&nodes, GROUP).await;
+    assert_eq!(nodes[slow].machine(GROUP).holds(1).await, [item(0, 0)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn all_come_back_with_what_was_acknowledged() {
     let mut nodes = cluster(3).await;
     let leads = open_everywhere(&mut nodes, GROUP).await;
