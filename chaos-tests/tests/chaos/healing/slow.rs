@@ -66,9 +66,23 @@ impl Scene {
         assert_eq!(self.episodes(), [0, 0, 1], "{}", self.state());
     }
 
+    /// Waits until no group has had an election for several of its timeouts. The others first even out their leaders.
+    async fn until_calm(&self) {
+        let last_change = Cell::new((0u64, Instant::now()));
+        self.until("ten seconds pass without an election", 30, || {
+            let terms: u64 = self.terms().iter().sum();
+            if terms != last_change.get().0 {
+                last_change.set((terms, Instant::now()));
+            }
+            last_change.get().1.elapsed() >= Duration::from_secs(10)
+        })
+        .await;
+    }
+
     /// Runs `work` beside the fault and a client that writes.
     async fn with_fault<T>(&self, cause: Cause, work: impl Future<Output = T>) -> T {
-        let node = &self.cluster.nodes[SLOW];
+        // The slow node is the last one, also after a kill.
+        let node = self.cluster.nodes.last().unwrap();
         let set = |is_on: bool| match cause {
             Cause::Cpu => node.set_paused(is_on),
             Cause::Disk => node.set_disk_stalled(is_on),
@@ -127,6 +141,7 @@ fn costs_no_more_than_a_dead_node(cause: Cause) {
         let measure = async {
             scene.until_relieved(cause).await;
             let medians = scene.medians().await;
+            scene.until_calm().await;
             assert_eq!(scene.cluster.led(SLOW), 0, "{}", scene.state());
             medians
         };
@@ -150,6 +165,28 @@ fn a_slow_disk_costs_no_more_than_a_dead_node() {
 #[test]
 fn a_slow_network_costs_no_more_than_a_dead_node() {
     costs_no_more_than_a_dead_node(Cause::Network);
+}
+
+#[test]
+fn a_slow_node_that_lags_delays_no_request_and_still_elects_a_leader() {
+    run(async {
+        let mut scene = Scene::start().await;
+        let well = scene.medians().await;
+        scene.with_fault(Cause::Disk, scene.until_relieved(Cause::Disk)).await;
+        scene.cluster.nodes[SLOW].set_disk_stalled(true);
+        scene.medians().await;
+        let lags = scene.medians().await;
+        assert!(lags[0] <= well[0] * 2 && lags[1] <= well[1] * 2, "write and query: {lags:?}, before {well:?}");
+
+        // Each majority now needs the slow node.
+        scene.cluster.kill_one(1);
+        let recover = async {
+            scene.until("each shard has a leader", 30, || scene.cluster.led(0) + scene.cluster.led(1) == SHARDS).await;
+            scene.cluster.write_one("up", scene.written.get()).await;
+            assert_eq!(scene.cluster.ask(0, "up").await, (scene.written.get() + 1, Vec::new()));
+        };
+        scene.with_fault(Cause::Disk, recover).await;
+    });
 }
 
 #[test]
