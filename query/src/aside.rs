@@ -8,6 +8,7 @@ use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Instant;
 
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
@@ -15,7 +16,8 @@ use tokio::sync::Notify;
 
 use crate::error::Result;
 use crate::scatter::QueryContext;
-use crate::stop::{Stop, off_thread};
+use crate::slots::check_turn;
+use crate::stop::off_thread;
 
 /// Data that a request may handle on a thread of the runtime. They take a few ms.
 pub const INLINE_BYTES_MAX: u64 = 1 << 20;
@@ -73,13 +75,11 @@ pub async fn weigh_without_turn(bytes: u64) {
 }
 
 /// Lets other tenants have the core of a request that has moved. Fails if its client has left, or its account must yield.
+///
+/// It knows no deadline, so an answer that was found in time is still rendered.
+#[expect(clippy::disallowed_methods, reason = "turns are measured in real time")]
 pub fn check() -> Result<()> {
-    let has_turn = POLLED.with_borrow(|weight| weight.as_ref().is_some_and(|w| w.has_moved && w.ctx.is_some()));
-    if !has_turn {
-        return Ok(());
-    }
-    // The deadline belongs to the queries. An answer that was found in time is still rendered.
-    Stop::at(tokio::time::Instant::now().into_std() + std::time::Duration::from_secs(3600)).check()
+    check_turn(Instant::now())
 }
 
 async fn add(ctx: Option<&QueryContext>, bytes: u64) {
@@ -137,7 +137,7 @@ async fn finish<T: Send + 'static>(request: Request<T>) -> std::thread::Result<T
             Some(ctx) => off_thread(ctx, poll.clone()).await.is_ok(),
             None => false,
         };
-        // A query past its deadline gets no turn. The request must still see that, and answer in its own words.
+        // A query that must yield may get no turn. The request must still see that, and answer in its own words.
         if !had_turn {
             drop(tokio::task::spawn_blocking(poll).await);
         }
@@ -186,7 +186,7 @@ impl Wake for Woken {
 #[cfg(test)]
 mod tests {
     use std::thread::{ThreadId, current};
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     use tokio::sync::oneshot;
 

@@ -19,8 +19,6 @@ use crate::rpc::{Call, proto};
 
 /// Groups without an owner that a warning names.
 const NAMED_MAX: usize = 5;
-/// Usual size of a rule or an alert in an answer.
-const STATUS_BYTES: u64 = 512;
 /// Usual length of an alert in the answer of another node.
 const ALERT_JSON_BYTES: usize = 200;
 
@@ -134,7 +132,7 @@ impl Shown {
 
 impl Ruler {
     /// States of a tenant's groups on this node.
-    pub(crate) async fn own_states(&self, tenant: &str) -> Vec<GroupStatus> {
+    pub(crate) fn own_states(&self, tenant: &str) -> Vec<GroupStatus> {
         let interval_ms = self.wanted.load().around.interval_ms;
         // Other tenants need the lock while the alerts are copied.
         let mut groups = Vec::new();
@@ -187,7 +185,7 @@ impl Ruler {
     pub(crate) async fn states(&self, tenant: &str) -> RuleStates {
         let (context, wanted) = (&self.context, self.wanted.load_full());
         let request = proto::RulesRequest { to: None, tenant: tenant.to_owned() };
-        let mut out = RuleStates { groups: self.own_states(tenant).await, warnings: Vec::new() };
+        let mut out = RuleStates { groups: self.own_states(tenant), warnings: Vec::new() };
         for (node, answer) in context.ask_each(context.live_others(), &request).await {
             match answer {
                 Ok(groups) => out.groups.extend(groups),
@@ -198,6 +196,8 @@ impl Ruler {
                 }
             }
         }
+        // The caller sorts, renders and frees the alerts.
+        aside::weigh_without_turn(out.groups.iter().map(GroupStatus::alerts_bytes).sum()).await;
         let known: BTreeSet<(&str, &str)> = out.groups.iter().map(|g| (g.file.as_str(), g.name.as_str())).collect();
         let unowned: BTreeMap<&GroupKey, &Arc<PlannedGroup>> = wanted
             .groups

@@ -39,3 +39,23 @@ pub(super) fn move_aside(response: Response) -> Response {
         Body::from_stream(batches.flatten().fuse())
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::thread::current;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_large_answer_is_compressed_on_other_threads() {
+        let runtime = current().id();
+        for (bytes, is_moved) in [(1000, false), (1 << 20, true)] {
+            let piece = move |_| Ok::<_, std::io::Error>(vec![u8::from(current().id() != runtime)]);
+            let marked = mark(Response::new(Body::from(vec![0_u8; bytes])));
+            let mut compressed = marked.map(|_| Body::from_stream(stream::iter(0..100).map(piece)));
+            compressed.headers_mut().insert(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
+            let body = axum::body::to_bytes(move_aside(compressed).into_body(), usize::MAX).await.unwrap();
+            assert_eq!(body, vec![u8::from(is_moved); 100], "{bytes} bytes");
+        }
+    }
+}

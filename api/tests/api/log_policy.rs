@@ -299,3 +299,21 @@ async fn both_pages_show_the_values_in_force() {
     let other = client.get_with("/config/tenant/v1/limits", &[("x-scope-orgid", "other")]).await.text();
     assert!(other.contains("max_line_size_truncate: false\n"), "{other}");
 }
+
+#[tokio::test]
+async fn a_preview_has_the_limits_of_a_query() {
+    let policy = LogPolicy { required_labels: names(&["env"]), ..LogPolicy::default() };
+    let client =
+        client(policy, TenantLimits { logs_range_ms: HOUR_MS, metrics_range_ms: HOUR_MS, ..TenantLimits::default() });
+    let preview = async |language: &str, hours: i64, expr: &str| {
+        let start_ms = (now_ns() - hours * 60 * MINUTE_NS) / 1_000_000;
+        let rules = json!({"groups": [{"name": "g", "rules": [{"alert": "A", "expr": expr}]}]});
+        let path = format!("/trine/v1/backtest?language={language}&start_unix_ms={start_ms}");
+        client.post(&path, &JSON, rules.to_string()).await
+    };
+    assert_refused(&preview("logql", 0, r#"rate({app="a"}[1m])"#).await, &["missing required matchers [env]"]);
+    assert_refused(&preview("logql", 12, r#"rate({env="p"}[1m])"#).await, &["time range exceeds the limit"]);
+    let (long, allowed) = (preview("promql", 12, "up").await, preview("logql", 0, r#"rate({env="p"}[1m])"#).await);
+    assert!(long.text().contains("err-mimir-max-total-query-length"), "{}", long.text());
+    assert!(allowed.status == 200 && allowed.text().contains("report"), "{}", allowed.text());
+}

@@ -1,5 +1,6 @@
 //! No tenant, client or slow node can stop the work of the others.
 mod large_trace;
+mod routes;
 mod rules;
 mod series;
 mod slots;

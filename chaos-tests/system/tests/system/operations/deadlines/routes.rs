@@ -24,13 +24,13 @@ static CLIENT: LazyLock<Client> =
     LazyLock::new(|| Client::builder().no_proxy().pool_max_idle_per_host(0).build().unwrap());
 
 #[derive(Debug)]
-pub(super) struct Route {
-    method: Method,
-    path: String,
+pub(crate) struct Route {
+    pub(crate) method: Method,
+    pub(crate) path: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Write,
     /// Waits for blocks to be written, or for many queries.
     Long,
@@ -38,11 +38,11 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Answer {
+pub(crate) struct Answer {
     /// The status of HTTP, or the one that a code of gRPC stands for. 0 for a broken connection.
-    pub(super) status: u16,
-    pub(super) has_retry_after: bool,
-    pub(super) text: String,
+    pub(crate) status: u16,
+    pub(crate) has_retry_after: bool,
+    pub(crate) text: String,
 }
 
 /// The fields that all requests of gRPC need between them.
@@ -57,7 +57,7 @@ struct Fields {
 }
 
 /// Returns every path with every method.
-pub(super) fn all() -> Vec<Route> {
+pub(crate) fn all() -> Vec<Route> {
     let api = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../api");
     let text = sources(&api.join("src")) + &sources(&api.join("proto"));
     let found = |pattern: &str| -> Vec<String> {
@@ -89,7 +89,7 @@ fn sources(path: &Path) -> String {
 }
 
 impl Route {
-    pub(super) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> Kind {
         match self.written() {
             Some(_) => Kind::Write,
             None if self.ends(&["/flush", "/snapshot", "/clean_tombstones", "/backtest"]) => Kind::Long,
@@ -98,7 +98,7 @@ impl Route {
     }
 
     /// Whether a sound cluster refuses the request, because it would do harm or names something that is not there.
-    pub(super) fn is_refused(&self) -> bool {
+    pub(crate) fn is_refused(&self) -> bool {
         self.ends(&["/remove", "/recovery", "/backups", "/demotions/restore", "/relabel_steps", "/scrape_pools/config"])
             || self.ends(&["/tier/enable", "/tier/resume", "/tier/pins", "/tier/folders", "/silences"])
     }
@@ -112,7 +112,12 @@ impl Route {
     }
 
     /// Asks the first node.
-    pub(super) async fn ask(&self, cluster: &Cluster) -> Answer {
+    pub(crate) async fn ask(&self, cluster: &Cluster) -> Answer {
+        self.ask_with(cluster, &[]).await
+    }
+
+    /// The same with more parameters.
+    pub(crate) async fn ask_with(&self, cluster: &Cluster, more: &[(&str, &str)]) -> Answer {
         let address = match &*self.path {
             "/api/v2/spans" => cluster.receivers["zipkin"],
             "/api/traces" => cluster.receivers["jaeger_http"],
@@ -122,7 +127,7 @@ impl Route {
         let url = format!("http://{address}");
         if !self.is_grpc() {
             return self
-                .by_http(&url)
+                .by_http(&url, more)
                 .await
                 .unwrap_or_else(|error| Answer { text: format!("{error:?}"), ..Answer::default() });
         }
@@ -132,8 +137,9 @@ impl Route {
         Answer { status, has_retry_after: !error.details().is_empty(), text: error.message().to_owned() }
     }
 
-    async fn by_http(&self, url: &str) -> reqwest::Result<Answer> {
-        let mut request = CLIENT.request(self.method.clone(), format!("{url}{}", self.path)).query(&self.parameters());
+    async fn by_http(&self, url: &str, more: &[(&str, &str)]) -> reqwest::Result<Answer> {
+        let mut request =
+            CLIENT.request(self.method.clone(), format!("{url}{}", self.path)).query(&self.parameters()).query(more);
         if let Some((content_type, body)) =
             self.written().or_else(|| self.body()).filter(|_| self.method != Method::GET)
         {
@@ -225,7 +231,7 @@ impl Route {
     }
 
     /// Content type and body of another request.
-    fn body(&self) -> Option<(&'static str, Vec<u8>)> {
+    pub(crate) fn body(&self) -> Option<(&'static str, Vec<u8>)> {
         let body = match self.path.trim_start_matches("/admin/v1/") {
             "/api/v1/read" => {
                 let matchers = vec![LabelMatcher { kind: 0, name: "__name__".into(), value: "m".into() }];
