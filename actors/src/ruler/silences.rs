@@ -10,7 +10,7 @@ use trine_collect::http::root_cause;
 use trine_protocol::alerting::{Alerting, Matcher, NewSilence, SentAlert, Silence};
 use trine_query::go::template::url_encode;
 use trine_query::rules::bulk::in_bulk;
-use trine_query::rules::status::AlertState;
+use trine_query::rules::status::{AlertState, AlertStatus};
 
 use super::Ruler;
 use super::notifier::client::{AskError, Client, HeldAlert, HeldSilence};
@@ -21,6 +21,10 @@ const OWNER_MARK: &str = ", tenant ";
 /// Bytes of the texts of a tenant's silences in one group of Alertmanagers.
 const TENANT_BYTES_MAX: usize = 2 << 20;
 const OVERHEAD_BYTES: usize = 64;
+/// Copies of an alert's labels while its state is read: ours, the Alertmanager's, and two for the answer.
+const LABELS_COPIES: u64 = 4;
+/// Memory of a map of labels beside their texts.
+const LABELS_BYTES: u64 = 700;
 /// Backoff while a group moves to another node. No node has its alerts meanwhile.
 const MOVE_WAITS_MS: [u64; 5] = [50, 100, 200, 500, 1000];
 
@@ -241,8 +245,8 @@ impl Ruler {
         scopes
     }
 
-    /// Returns the labels of the alerts that have reached a state.
-    async fn alerts(&self, tenant: &str, state: AlertState) -> Vec<Labels> {
+    /// Returns the alerts that have reached a state.
+    async fn alerts(&self, tenant: &str, state: AlertState) -> Vec<AlertStatus> {
         let mut groups = self.states(tenant).await.groups;
         for wait_ms in MOVE_WAITS_MS {
             if groups.iter().all(|group| group.last_evaluation_ms != 0) {
@@ -253,7 +257,7 @@ impl Ruler {
         }
         let rules = groups.into_iter().flat_map(|group| group.rules);
         let alerts = rules.filter_map(|rule| rule.alerting).flat_map(|rule| rule.alerts);
-        alerts.filter(|alert| alert.state >= state).map(|alert| alert.label_map()).collect()
+        alerts.filter(|alert| alert.state >= state).collect()
     }
 
     pub(crate) async fn alerting(&self, tenant: &str) -> Alerting {
@@ -261,7 +265,18 @@ impl Ruler {
             Ok(alertmanagers) => Alerting { alertmanagers, ..Alerting::default() },
             Err(error) => return Alerting { problem: Some(error.to_string()), ..Alerting::default() },
         };
-        let (scopes, firing) = (self.scopes(tenant), self.alerts(tenant, AlertState::Firing).await);
+        let (scopes, mut firing) = (self.scopes(tenant), self.alerts(tenant, AlertState::Firing).await);
+        let bytes: u64 = firing.iter().map(|alert| LABELS_BYTES + alert.labels.as_bytes().len() as u64).sum();
+        let held = self.context.budget.queries.account_for(&tenant.into()).charge(LABELS_COPIES * bytes);
+        // The silences are still shown, because a storm is the time for them.
+        if held.is_err() {
+            out.problem = Some(format!(
+                "The memory for queries has no room for the states of {} alerts. They are still sent: see the Alertmanager.",
+                firing.len()
+            ));
+            firing.clear();
+        }
+        let firing: Vec<Labels> = firing.into_iter().map(|alert| alert.label_map()).collect();
         let (mut by_labels, mut ids) = (BTreeMap::new(), HashSet::new());
         for answer in join_all(scopes.iter().map(|scope| scope.read(&firing))).await {
             let (alerts, silences) = answer.unwrap_or_else(|error| {
@@ -288,6 +303,7 @@ impl Ruler {
     ) -> Result<String, SilenceError> {
         self.alertmanagers_count()?;
         let (alerts, starts_at) = (self.alerts(tenant, AlertState::Pending).await, self.clock().now_ms());
+        let alerts: Vec<Labels> = alerts.into_iter().map(|alert| alert.label_map()).collect();
         let silence = HeldSilence {
             starts_at,
             ends_at: starts_at.saturating_add_unsigned(new.duration_ms),
