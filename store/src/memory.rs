@@ -89,6 +89,11 @@ impl Node {
         let (held, refused) = (AtomicU64::new(0), AtomicU64::new(0));
         Self { bytes_max, query_bytes_max, held, refused, peaks: AtomicU64::new(0), pool: None, is_for_rules: false }
     }
+
+    fn shared(limit: Limit, query_bytes_max: u64) -> Self {
+        let pool = Pool::with_last_room(limit, QueryMemory::last_room_bytes(limit.capacity));
+        Self { pool: Some(pool), ..Self::new(limit.capacity, query_bytes_max) }
+    }
 }
 
 impl QueryMemory {
@@ -99,13 +104,17 @@ impl QueryMemory {
 
     /// Memory that tenants share by the rule of [`crate::fair`].
     pub fn shared(limit: Limit, query_bytes_max: u64) -> Self {
-        Self(Arc::new(Node { pool: Some(Pool::new(limit)), ..Node::new(limit.capacity, query_bytes_max) }))
+        Self(Arc::new(Node::shared(limit, query_bytes_max)))
     }
 
     /// The same for the queries of rules.
     pub fn for_rules(limit: Limit, query_bytes_max: u64) -> Self {
-        let pool = Some(Pool::new(limit));
-        Self(Arc::new(Node { pool, is_for_rules: true, ..Node::new(limit.capacity, query_bytes_max) }))
+        Self(Arc::new(Node { is_for_rules: true, ..Node::shared(limit, query_bytes_max) }))
+    }
+
+    /// Room beyond the reserve of shared memory. Only tenants that hold up to a 32nd of the capacity get it.
+    pub fn last_room_bytes(capacity: u64) -> u64 {
+        capacity / 4
     }
 
     /// Without bounds, for tools and tests.
@@ -456,5 +465,26 @@ mod tests {
         let large = memory.report().tenants["a"];
         assert_eq!((large.used, large.refusals, memory.held_bytes()), (0, 2, 1 << 20));
         assert!(first.charge(1).is_ok(), "an empty account begins anew");
+    }
+
+    #[test]
+    fn a_tiny_query_passes_while_six_tenants_churn_through_the_reserve() {
+        const MIB: u64 = 1 << 20;
+        let memory = QueryMemory::shared(Limit { capacity: 200 * MIB, reserve: 50 * MIB }, 100 * MIB);
+        let charge = |tenant: &str, mebibytes: u64| memory.account_for(&tenant.into()).charge(mebibytes * MIB);
+        // These never end, although they must yield.
+        let _stuck = [charge("a", 100).unwrap(), charge("a", 100).unwrap()];
+        let mut held = std::collections::VecDeque::new();
+        for (round, tenant) in ["a", "b", "c", "d", "e", "f"].into_iter().cycle().take(120).enumerate() {
+            held.extend((1..=40).rev().filter_map(|mebibytes| charge(tenant, mebibytes).ok()));
+            let tiny = [1, 2, 2].map(|mebibytes| charge("small", mebibytes));
+            let stays = tiny.iter().all(|one| one.as_ref().is_ok_and(|one| !one.account().must_yield()));
+            assert!(stays && memory.held_bytes() <= 300 * MIB, "round {round}: {:?}", memory.report());
+            if round >= 6 {
+                held.pop_front();
+            }
+        }
+        held.extend((0..200).filter_map(|n| charge(&format!("t{n}"), 4).ok()));
+        assert!(memory.held_bytes() <= 300 * MIB, "the last room has a bound: {:?}", memory.report());
     }
 }

@@ -13,8 +13,9 @@ use super::write_reserves::WriteReserves;
 
 /// Shares of the budget, in bytes. One place, so that they add up.
 ///
-/// A reserve admits small tenants to a full pool (ADR 0067). Reserves, `rule_queries` and `tails` shrink no other share.
-/// They come from the room between the budget and the memory limit, which is twice the budget: see [`Self::pools_bytes`].
+/// A reserve admits small tenants to a full pool (ADR 0067). The reserve of series can stay in use for days, so
+/// samples and heads shrink by as much. The other reserves, `rule_queries` and `tails` come from the room between the
+/// budget and the memory limit, which is twice the budget: see [`Self::pools_bytes`].
 #[derive(Clone, Copy, Debug)]
 pub struct Shares {
     /// Parts between their decoding and their acknowledgement.
@@ -117,7 +118,8 @@ impl Shares {
         let series = self.series / 2 * 3;
         let queries = self.query + self.query_reserve + self.tails + self.tails_reserve;
         let rules = self.rule_queries + self.rule_queries_reserve + self.rules + self.rules_reserve;
-        series + queries + rules + self.generator + self.generator_reserve
+        let last_rooms = QueryMemory::last_room_bytes(self.query + self.rule_queries);
+        series + queries + rules + last_rooms + self.generator + self.generator_reserve
     }
 }
 
@@ -350,10 +352,10 @@ mod tests {
     }
 
     #[test]
-    fn all_pools_with_their_reserves_leave_a_quarter_of_the_memory_limit() {
+    fn all_pools_with_their_reserves_leave_a_fifth_of_the_memory_limit() {
         for budget_bytes in [256 << 20, 512 << 20, 1 << 30, 64 << 30] {
             let shares = Shares::of(budget_bytes);
-            assert!(shares.pools_bytes() <= budget_bytes / 2 * 3, "{} bytes in {shares:?}", shares.pools_bytes());
+            assert!(shares.pools_bytes() <= budget_bytes / 5 * 8, "{} bytes in {shares:?}", shares.pools_bytes());
         }
     }
 
@@ -364,5 +366,18 @@ mod tests {
         let (search, rule) = (budget.queries.account_for(&tenant), budget.rule_queries.account_for(&tenant));
         assert!(search.charge(1).is_err() && !search.is_for_rules());
         assert!(rule.charge(10 << 20).is_ok() && rule.is_for_rules());
+    }
+
+    #[test]
+    fn heads_lose_the_bytes_that_series_take_from_their_reserve() {
+        let budget = Budget::new(1 << 30);
+        let Shares { series, heads_hard, .. } = budget.shares;
+        let lent = series / 4;
+        budget.series_changed(0, series);
+        budget.heads_changed(0, series / 2 * 3 + heads_hard - lent);
+        assert_eq!(heads_hard - budget.facts_bytes(), lent);
+        budget.series_changed(0, lent);
+        budget.heads_changed(0, lent);
+        assert_eq!((budget.facts_bytes(), budget.heads_have_room()), (heads_hard, false));
     }
 }

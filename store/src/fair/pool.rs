@@ -12,6 +12,8 @@ use super::{Limit, Standing, Verdict, payer};
 const TALLIES_MAX: usize = 4096;
 /// A claim takes at most this part of the free room ahead.
 const AHEAD_PART: u64 = 64;
+/// Tenants that the last room of a pool holds at once.
+const LAST_ROOM_TENANTS: u64 = 8;
 
 /// Bytes or places that tenants share. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -20,6 +22,7 @@ pub struct Pool(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     limit: Limit,
+    last_room: u64,
     state: Mutex<State>,
 }
 
@@ -105,7 +108,13 @@ pub struct Claim {
 impl Pool {
     /// An empty pool.
     pub fn new(limit: Limit) -> Self {
-        Self(Arc::new(Shared { limit, state: Mutex::default() }))
+        Self::with_last_room(limit, 0)
+    }
+
+    /// A pool for holders that cannot wait. Several large tenants can use the reserve up before any has yielded.
+    /// So `last_room` follows the reserve, for tenants that hold an eighth of it at most.
+    pub(crate) fn with_last_room(limit: Limit, last_room: u64) -> Self {
+        Self(Arc::new(Shared { limit, last_room, state: Mutex::default() }))
     }
 
     /// Its size.
@@ -155,6 +164,15 @@ impl Pool {
             tenants.entry(name.clone()).or_default().used = tenant.used;
         }
         Report { capacity: self.0.limit.capacity, tenants }
+    }
+
+    fn judge(&self, standing: Standing, amount: u64) -> Verdict {
+        let Shared { limit, last_room, .. } = &*self.0;
+        let verdict = limit.judge(standing, amount);
+        let gets_last_room = verdict == Verdict::NoReserve
+            && standing.used + amount <= last_room / LAST_ROOM_TENANTS
+            && standing.total + amount - limit.capacity <= limit.reserve + last_room;
+        if gets_last_room { Verdict::Borrows } else { verdict }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -259,7 +277,7 @@ impl Claim {
             false => Verdict::OverShare,
             // Half of the reserve bridges the time until stalled holders are gone.
             true if excess <= leaving.min(limit.reserve / 2) => Verdict::Fits,
-            true => limit.judge(standing, amount),
+            true => self.pool.judge(standing, amount),
         };
         let (taken, total_max) = match verdict {
             Verdict::OverShare => (Err(Full { share, tenants, is_over_share: true }), u64::MAX),
