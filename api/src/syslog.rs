@@ -54,7 +54,6 @@ pub async fn receive_tcp(
         if open.len() > connections.count_max() / 2 {
             open.join_next().await;
         }
-        let slot = connections.slot().await;
         let (stream, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
@@ -63,6 +62,7 @@ pub async fn receive_tcp(
                 continue;
             }
         };
+        let slot = connections.slot().await;
         let (api, tls, tenant) = (api.clone(), tls.clone(), named(&tenant));
         open.spawn(async move {
             let _slot = slot;

@@ -161,6 +161,7 @@ impl Follower {
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
+            // A round has an account of its own. If that must yield, the tail asks again and stays open.
             let ctx = self.api.query_context(&self.tenant, Some(round_ms), false);
             let (api, backlog, selected) = (self.api.clone(), self.backlog.clone(), selected.clone());
             let round = async move {

@@ -1,7 +1,7 @@
 //! Keeps a query listed and charged until the last byte of its answer, and cuts the answer if the query must end.
 //!
 //! hyper does not poll the body of a client that reads nothing. So a task watches each answer, and takes the body away.
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
@@ -73,15 +73,10 @@ pub(crate) fn send(listed: Listed, connection: Option<Connection>, response: Res
 
 /// Returns `None` if the transfer has ended by itself.
 async fn watch(transfer: Weak<Transfer>, ended: impl Future<Output = ApiError>) -> Option<()> {
-    let mut ended = pin!(ended);
-    let reason = loop {
-        let looked = tokio::select! {
-            reason = &mut ended => Err(reason),
-            () = sleep(LOOK_AGAIN) => transfer.upgrade()?.look(),
-        };
-        if let Err(reason) = looked {
-            break reason;
-        }
+    // `ended` holds the place of the query, so it must not outlive the cut.
+    let reason = tokio::select! {
+        reason = ended => reason,
+        reason = look_until_refused(&transfer) => reason?,
     };
     if transfer.upgrade()?.is_live_stream() {
         sleep(LAST_WORDS).await;
@@ -91,6 +86,15 @@ async fn watch(transfer: Weak<Transfer>, ended: impl Future<Output = ApiError>) 
     sleep(STALLED_AFTER).await;
     transfer.upgrade()?.connection.as_ref()?.activity().break_off();
     Some(())
+}
+
+async fn look_until_refused(transfer: &Weak<Transfer>) -> Option<ApiError> {
+    loop {
+        sleep(LOOK_AGAIN).await;
+        if let Err(reason) = transfer.upgrade()?.look() {
+            return Some(reason);
+        }
+    }
 }
 
 /// One answer on its way.

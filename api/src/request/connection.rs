@@ -95,6 +95,8 @@ pub(crate) struct Socket {
     read: Arc<OwnedReadHalf>,
     /// Only the drop takes it.
     write: Option<OwnedWriteHalf>,
+    /// Whether it has ended in good order. A reset would then discard the last answers of other HTTP/2 streams.
+    is_shut_down: bool,
     activity: Arc<Activity>,
 }
 
@@ -104,6 +106,7 @@ impl Drop for Socket {
     fn drop(&mut self) {
         let stream: &TcpStream = (*self.read).as_ref();
         if self.activity.is_broken()
+            && !self.is_shut_down
             && stream.set_zero_linger().is_ok()
             && let Some(write) = self.write.take()
         {
@@ -115,7 +118,7 @@ impl Drop for Socket {
 impl Socket {
     pub(crate) fn new(stream: TcpStream) -> Self {
         let (read, write) = stream.into_split();
-        Self { read: Arc::new(read), write: Some(write), activity: Arc::new(Activity::new()) }
+        Self { read: Arc::new(read), write: Some(write), is_shut_down: false, activity: Arc::new(Activity::new()) }
     }
 
     fn writer(&mut self) -> io::Result<Pin<&mut OwnedWriteHalf>> {
@@ -162,6 +165,7 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.is_shut_down = true;
         self.writer()?.poll_shutdown(cx)
     }
 }

@@ -22,7 +22,7 @@ const AGE_MIN: Duration = Duration::from_secs(300);
 pub struct Connections {
     free: Arc<Semaphore>,
     count_max: usize,
-    /// Changes again and again while a listener waits for room.
+    /// Changes again and again while a client waits for room.
     crowded: watch::Sender<()>,
     warned: Arc<Mutex<Option<Instant>>>,
     /// Least age at which a connection ends.
@@ -74,7 +74,8 @@ impl Connections {
         Self { age_min, ..self }
     }
 
-    /// Waits until a connection may be accepted.
+    /// Waits for room for a connection that is accepted already. A listener must not ask ahead, because the wait ends idle
+    /// connections, and a request may be on its way over each of them.
     pub(crate) async fn slot(&self) -> Slot {
         if let Ok(slot) = Arc::clone(&self.free).try_acquire_owned() {
             return Some(slot);
@@ -89,7 +90,7 @@ impl Connections {
         }
     }
 
-    /// Returns once a listener needs the room of this connection, and its client is idle or stalled.
+    /// Returns once another client needs the room of this connection, which is idle or stalled.
     pub(super) async fn displaces(&self, activity: &Activity) {
         let mut crowded = self.crowded.subscribe();
         while crowded.changed().await.is_ok() && activity.idle_time() < IDLE_MAX {}

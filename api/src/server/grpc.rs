@@ -25,11 +25,12 @@ async fn around_query(State(api): State<Api>, request: Request, next: Next) -> R
 }
 
 async fn run_listed(api: &Api, mut request: Request, next: Next) -> Result<Response, ApiError> {
-    let _held = api.budget().take(RESERVE_BYTES)?;
     let Ok(tenant) = tenants_of(request.headers(), api.config().require_tenant, "tempo_search") else {
-        // The service refuses and counts the request.
+        // The service reads the message, and then refuses and counts the request.
+        let _held = api.budget().take(RESERVE_BYTES)?;
         return Ok(next.run(request).await);
     };
+    let _held = api.budget().for_tenant(&tenant).take(RESERVE_BYTES)?;
     let listed = api.list(&tenant, "traceql", request.uri().path());
     let connection = request.extensions().get::<Connection>().cloned();
     request.extensions_mut().insert(listed.clone());

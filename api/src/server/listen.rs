@@ -133,9 +133,8 @@ impl End {
 }
 
 async fn accept(listener: &TcpListener, connections: &Connections) -> std::io::Result<(TcpStream, Slot)> {
-    let slot = connections.slot().await;
     let (stream, _) = listener.accept().await?;
-    Ok((stream, slot))
+    Ok((stream, connections.slot().await))
 }
 
 async fn run_connection(
@@ -314,6 +313,20 @@ mod tests {
             tokio::time::timeout(DRAIN_TIMEOUT, client.read_to_string(&mut answer)).await.unwrap().unwrap();
             assert_eq!(answer.contains("200 OK"), is_answered, "{answer}");
         }
+        server.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_connection_is_displaced_until_a_client_exceeds_the_bound() {
+        let (connections, idle) = (Connections::new(1), Activity::new());
+        let _taken = connections.slot().await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = tokio::spawn(serve(listener, Router::new(), connections.clone(), std::future::pending()));
+        assert!(tokio::time::timeout(IDLE_TIMEOUT, connections.displaces(&idle)).await.is_err());
+        tokio::time::resume();
+        let _waiting = TcpStream::connect(address).await.unwrap();
+        tokio::time::timeout(DRAIN_TIMEOUT, connections.displaces(&idle)).await.unwrap();
         server.abort();
     }
 }

@@ -1,5 +1,6 @@
 //! Answers that their clients do not read, over real connections.
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -14,10 +15,12 @@ use hyper_util::rt::TokioExecutor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
 use trine_query::memory::QueryMemory;
 use trine_store::fair::Limit;
 
-use super::{Connections, serve};
+use super::tls::tests::configs;
+use super::{Connections, Tls, serve_with};
 use crate::request::answer;
 use crate::request::connection::Connection;
 use crate::state::running::RunningQueries;
@@ -48,12 +51,13 @@ impl Node {
         answer::send(listed, connection, Response::new(body)).unwrap()
     }
 
-    async fn serve(&self, body: fn() -> Body) -> SocketAddr {
+    async fn serve(&self, body: fn() -> Body, tls: Option<Tls>) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, node) = (listener.local_addr().unwrap(), self.clone());
         let route =
             get(move |Extension(client): Extension<Connection>| async move { node.answer(Some(client), body()) });
-        tokio::spawn(serve(listener, Router::new().route("/", route), Connections::default(), std::future::pending()));
+        let router = Router::new().route("/", route);
+        tokio::spawn(serve_with(listener, router, Connections::default(), tls, std::future::pending()));
         address
     }
 
@@ -79,7 +83,7 @@ impl Node {
 async fn an_unread_answer_is_listed_until_it_is_read_is_stopped_or_yields() {
     for over_http2 in [false, true] {
         let node = Node::new();
-        let url: http::Uri = format!("http://{}/", node.serve(large).await).parse().unwrap();
+        let url: http::Uri = format!("http://{}/", node.serve(large, None).await).parse().unwrap();
         let client = Client::builder(TokioExecutor::new()).http2_only(over_http2).build_http::<Full<Bytes>>();
         for end in ["stop", "yield", "read"] {
             let unread = client.get(url.clone()).await.unwrap();
@@ -103,7 +107,7 @@ async fn an_unread_answer_is_listed_until_it_is_read_is_stopped_or_yields() {
 async fn a_cut_stream_is_an_error_also_where_only_the_close_marks_the_end() {
     let node = Node::new();
     let endless = || Body::from_stream(stream::iter([Ok::<_, std::io::Error>("first")]).chain(stream::pending()));
-    let mut client = TcpStream::connect(node.serve(endless).await).await.unwrap();
+    let mut client = TcpStream::connect(node.serve(endless, None).await).await.unwrap();
     client.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
     client.read_u8().await.unwrap();
     node.stop();
@@ -125,4 +129,19 @@ async fn a_stalled_answer_stays_until_its_own_tenant_needs_the_memory() {
     assert!(node.admits("large"), "{node:?}");
     node.until_empty().await;
     assert!(body.frame().await.unwrap().unwrap_err().to_string().contains("running queries hold"));
+}
+
+#[tokio::test]
+async fn an_unread_answer_over_tls_yields_with_a_reset() {
+    let node = Node::new();
+    let (server, trusting) = configs();
+    let stream = TcpStream::connect(node.serve(large, Some(Tls::new(server, false))).await).await.unwrap();
+    let mut client = TlsConnector::from(Arc::new(trusting)).connect("a".try_into().unwrap(), stream).await.unwrap();
+    client.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
+    client.flush().await.unwrap();
+    client.read_u8().await.unwrap();
+    assert!(!node.admits("large") && node.admits("small"), "{node:?}");
+    node.until_empty().await;
+    let read = timeout(PATIENCE, client.read_to_end(&mut Vec::new())).await.unwrap();
+    assert_eq!(read.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
 }

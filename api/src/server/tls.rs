@@ -87,25 +87,35 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use rcgen::{CertificateParams, KeyPair};
     use rustls::pki_types::PrivatePkcs8KeyDer;
+    use rustls::{ClientConfig, RootCertStore};
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
 
     use super::*;
 
-    #[tokio::test]
-    async fn who_speaks_http_is_told_to_use_https() {
+    /// A server with the name `a`, and a client that trusts it.
+    pub(crate) fn configs() -> (ServerConfig, ClientConfig) {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(vec!["a".to_owned()]).unwrap().self_signed(&key).unwrap();
         assert_eq!(names(certificate.der())[0], "a");
         #[expect(deprecated, reason = "as the node has it")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+        let config =
+            ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions().unwrap();
         let private = PrivatePkcs8KeyDer::from(key.serialize_der());
         let config = config.with_no_client_auth().with_single_cert(vec![certificate.der().clone()], private.into());
-        let config = config.unwrap();
+        let mut roots = RootCertStore::empty();
+        roots.add(certificate.der().clone()).unwrap();
+        let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+        (config.unwrap(), client.with_root_certificates(roots).with_no_client_auth())
+    }
+
+    #[tokio::test]
+    async fn who_speaks_http_is_told_to_use_https() {
+        let (config, _) = configs();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         for allows_plain in [true, false] {
             let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

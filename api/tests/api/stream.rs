@@ -1,6 +1,10 @@
 //! Tempo's streaming service over a socket, spoken with a client of its own.
 pub(crate) mod messages;
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use futures::TryStreamExt;
 use prost::Message;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -10,10 +14,11 @@ use tonic::{Code, Status};
 use tonic_prost::ProstCodec;
 use trine_api::credentials::AccessMode;
 use trine_api::server;
+use trine_query::memory::QueryMemory;
 
 use self::messages::{Metrics, SearchRequest, SearchResponse};
 use crate::access::table;
-use crate::client::{Client, now_ns};
+use crate::client::{Client, now_ns, serve};
 use crate::tempo::SPAN;
 
 const JSON: (&str, &str) = ("content-type", "application/json");
@@ -124,21 +129,57 @@ async fn each_strict_call_fails_without_a_shard() {
     }
 }
 
+/// Each span has a name of its own, of 1,000 bytes.
+async fn write_wide_spans(client: &Client, series: RangeInclusive<u32>) {
+    let time = (now_ns() - 100_000_000_000).to_string();
+    let span = |n: u32| {
+        json!({"traceId": format!("{n:032x}"), "spanId": format!("{n:016x}"), "name": format!("{n:01000}"),
+                "startTimeUnixNano": time, "endTimeUnixNano": time})
+    };
+    let spans = json!({"resourceSpans": [{"scopeSpans": [{"spans": series.map(span).collect::<Vec<_>>()}]}]});
+    assert_eq!(client.post("/v1/traces", &[JSON], spans.to_string()).await.status, 200);
+}
+
 #[tokio::test]
 async fn an_instant_answer_is_one_message_or_an_error() {
     let client = Client::new();
-    let time = (now_ns() - 100_000_000_000).to_string();
     for (series, fits) in [(1..=3000, true), (3001..=4500, false)] {
-        let span = |n: u32| {
-            json!({"traceId": format!("{n:032x}"), "spanId": format!("{n:016x}"), "name": format!("{n:01000}"),
-                "startTimeUnixNano": time, "endTimeUnixNano": time})
-        };
-        let spans = json!({"resourceSpans": [{"scopeSpans": [{"spans": series.map(span).collect::<Vec<_>>()}]}]});
-        assert_eq!(client.post("/v1/traces", &[JSON], spans.to_string()).await.status, 200);
+        write_wide_spans(&client, series).await;
         let request = metrics_request("{} | count_over_time() by (name)");
         match call::<MetricsResponse>(&client, "MetricsQueryInstant", &[], request).await {
             Ok(messages) => assert_eq!((fits, messages.last().unwrap().series.len()), (true, 3000)),
             Err(error) => assert!(!fits && error.message().contains("4500 series"), "{error}"),
         }
+    }
+}
+
+#[tokio::test]
+async fn a_stop_frees_an_unread_answer_and_fails_only_its_call() {
+    const QUERY: &str = "{} | count_over_time() by (name)";
+    let memory = QueryMemory::new(1 << 30, 1 << 30);
+    let client = Client::with_queries(memory.clone());
+    write_wide_spans(&client, 1..=1000).await;
+    let (address, _) = serve(&client.router, std::future::pending()).await;
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}")).unwrap();
+    let mut grpc =
+        tonic::client::Grpc::new(endpoint.initial_stream_window_size(Some(64 << 10)).connect().await.unwrap());
+    for is_stopped in [true, false] {
+        grpc.ready().await.unwrap();
+        let path = PathAndQuery::from_static("/tempopb.StreamingQuerier/MetricsQueryInstant");
+        let codec = ProstCodec::<MetricsRequest, MetricsResponse>::default();
+        let unread = grpc.server_streaming(tonic::Request::new(metrics_request(QUERY)), path, codec).await.unwrap();
+        let listed = client.api.running().list();
+        assert!(listed.len() == 1 && listed[0].query == QUERY, "{listed:?}");
+        if is_stopped {
+            client.api.running().stop(&listed[0].id).unwrap();
+            let freed = async {
+                while memory.held_bytes() > 0 {
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+            };
+            assert!(tokio::time::timeout(Duration::from_secs(20), freed).await.is_ok(), "{memory:?}");
+        }
+        let read = unread.into_inner().try_collect::<Vec<_>>().await.map(|all| all.last().unwrap().series.len());
+        assert_eq!(read.as_ref().ok(), (!is_stopped).then_some(&1000), "{read:?}");
     }
 }
