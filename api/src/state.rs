@@ -374,6 +374,7 @@ impl Api {
     }
 
     /// Context of a query that may run for `timeout_ms` or the server's limit, whichever is less.
+    /// It is not listed, so it is only for jobs and for the rounds of a listed tail.
     pub(crate) fn query_context(&self, tenant: &Arc<str>, timeout_ms: Option<i64>, strict: bool) -> QueryContext {
         self.listed_context(None, tenant, timeout_ms, strict)
     }

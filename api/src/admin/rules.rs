@@ -196,7 +196,9 @@ pub(super) async fn check_backfill(api: &Api, request: &OperationRequest) -> Res
     let times_ms = (start_ms, request.end_unix_ms.unwrap_or(i64::MAX).min(api.now_ms()));
     let headers = HeaderMap::new();
     let asker = Asker { api, tenant: &tenant, headers: &headers };
-    if start_ms < limits::check(asker, &api.query_context(&tenant, None, true), language, &groups, times_ms).await? {
+    let listed = api.list(&tenant, "backfill", text);
+    let ctx = api.listed_context(Some(&listed), &tenant, None, true);
+    if start_ms < listed.run(limits::check(asker, &ctx, language, &groups, times_ms)).await? {
         return Err(ApiError::BadRequest(format!("{TOO_OLD}; choose a later start")));
     }
     Ok(())

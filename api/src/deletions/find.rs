@@ -69,7 +69,13 @@ fn bad(text: impl Into<String>) -> ApiError {
 }
 
 pub(super) async fn find(call: &Call, new: &NewDeletion) -> Result<Found, ApiError> {
-    let ctx = QueryContext { no_cache: true, ..call.api.query_context(&call.tenant, None, true) };
+    // The query may hold a secret, so the list does not show it.
+    let listed = call.list("deletion", &new.signal);
+    let ctx = QueryContext { no_cache: true, ..call.api.listed_context(Some(&listed), &call.tenant, None, true) };
+    listed.run(Box::pin(find_in(call, ctx, new))).await
+}
+
+async fn find_in(call: &Call, ctx: QueryContext, new: &NewDeletion) -> Result<Found, ApiError> {
     let has_kept = call.api.savings().of(&call.tenant).is_some_and(|savings| savings.has_kept);
     let kept = has_kept.then(|| QueryContext { tenant: Companion::Kept.of(&call.tenant).into(), ..ctx.clone() });
     let both = [Some(&ctx), kept.as_ref()];

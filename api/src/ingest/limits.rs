@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use trine_query::aside;
 use trine_query::drop_rules::Dropped;
 use trine_query::promql::{self, LabelCensus};
 use trine_store::index::Matcher;
@@ -297,12 +298,18 @@ async fn growing_metric(api: &Api, tenant: &str, series: &[Labels]) -> String {
     // One look at a time: refusals that come meanwhile say this much.
     let grows = format!("; metric {metric:?} grows");
     api.growths().insert(key.clone(), now_ns, grows.clone());
-    let (scatter, ctx) = (api.read().scatter(), api.query_context(&key.0, None, false));
+    let listed = api.list(&key.0, "cardinality", metric);
+    let (scatter, ctx) = (api.read().scatter(), api.listed_context(Some(&listed), &key.0, None, false));
     let (from_ms, to_ms) = (api.now_ms().saturating_sub(3_600_000), api.now_ms().saturating_add(60_000));
     let matcher = [Matcher::equal(NAME, metric)];
-    let census = promql::census(&scatter, &ctx, &matcher, (from_ms, to_ms), &[]);
-    let census = tokio::time::timeout(CENSUS_PATIENCE, census).await.ok().and_then(Result::ok);
-    let (label, values) = census.map(|census| largest_label(&census.labels)).unwrap_or_default();
+    let largest = aside::run(Box::pin(async move {
+        // The label may have as many values as the tenant has series, and this thread serves writes.
+        aside::leave(&ctx).await?;
+        let census = promql::census(&scatter, &ctx, &matcher, (from_ms, to_ms), &[]).await?;
+        Ok::<_, trine_query::Error>(largest_label(&census.labels))
+    }));
+    let largest = tokio::time::timeout(CENSUS_PATIENCE, listed.run(largest)).await;
+    let (label, values) = largest.ok().and_then(Result::ok).unwrap_or_default();
     let text = match values {
         0 | 1 => grows,
         _ => format!("{grows} by its label {label:?}, which has {values} values"),

@@ -4,6 +4,7 @@ pub(crate) mod request;
 mod samples;
 mod stream;
 
+use trine_query::aside;
 use trine_query::fragment::Language;
 use trine_query::promql::{self, Found};
 use trine_query::scatter::QueryContext;
@@ -27,10 +28,10 @@ const KINDS_WITH_STARTS: [SampleKind; 4] =
 /// `POST /api/v1/read`.
 pub(super) async fn read(call: Call) -> Outcome {
     let listed = call.list("remote_read", "(waits for a place)");
-    listed.run(answer(&call, &listed)).await
+    listed.run(aside::run(Box::pin(answer(call, listed.clone())))).await
 }
 
-async fn answer(call: &Call, listed: &Listed) -> Outcome {
+async fn answer(call: Call, listed: Listed) -> Outcome {
     listed.hold(call.api.remote_reads().take(&call.tenant).await);
     let (body, bytes_max) = (call.body.clone(), call.api.config().form_bytes_max);
     let mut held = call.held.beside();
@@ -47,7 +48,7 @@ async fn answer(call: &Call, listed: &Listed) -> Outcome {
     let mut results = Vec::with_capacity(request.queries.len());
     for query in &request.queries {
         listed.describe("remote_read", &selector_text(&query.matchers));
-        results.push(find(call, &ctx, query, kinds, &external).await?);
+        results.push(find(&call, &ctx, query, kinds, &external).await?);
     }
     match response_type {
         ResponseType::Samples => samples::respond(&ctx, results, external).await,

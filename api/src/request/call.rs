@@ -279,7 +279,8 @@ pub(crate) fn ingest(
     body_on(Ends::ByItself, family_of, operation, bytes_max, handler.into_handler())
 }
 
-/// A route of a query that is a body: POST only. The handler reads the text, so it calls [`Call::list`] and [`Listed::run`].
+/// A route of a query that is a body: POST only. The handler reads the text, so it calls [`Call::list`],
+/// [`Listed::run`] and [`aside::run`].
 pub(crate) fn query_body(
     family: fn(&HeaderMap) -> Family,
     operation: &'static str,

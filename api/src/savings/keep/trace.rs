@@ -26,8 +26,10 @@ pub(super) async fn keep(call: Call) -> Outcome {
     check_request(&call, EXAMPLE)?;
     let id = trace_id_of(call.path("id"))?;
     let logs = logs_of(&call)?;
-    let (ctx, trace_id) = (call.api.query_context(&call.tenant, None, true), hex::encode(id));
-    let spans = trace_by_id(&call.scatter_with_kept(), &ctx, id).await?.spans_total;
+    let trace_id = hex::encode(id);
+    let listed = call.list("keep", &trace_id);
+    let ctx = call.api.listed_context(Some(&listed), &call.tenant, None, true);
+    let spans = listed.run(trace_by_id(&call.scatter_with_kept(), &ctx, id)).await?.spans_total;
     if spans == 0 {
         return Err(ApiError::NotFound(format!(
             "the tenant {} has no trace {trace_id}; it may have expired",
@@ -35,12 +37,12 @@ pub(super) async fn keep(call: Call) -> Outcome {
         )));
     }
     check::retention(&call)?;
-    let has_expired = count_trace(&call.scatter(), &ctx, id).await?.spans == 0;
+    let has_expired = listed.run(count_trace(&call.scatter(), &ctx, id)).await?.spans == 0;
     let savings = call.api.savings();
     if savings.of(&call.tenant).is_none_or(|known| !known.has_kept) {
         savings.change(&call.tenant, Change::MarkKept).await?;
     }
-    let lines = savings.keep_trace(&ctx, id, &logs).await?.lines;
+    let lines = listed.run(savings.keep_trace(&ctx, id, &logs)).await?.lines;
     let change = format!("kept {} and {}", counted(spans, "span[s]"), counted(lines, "log line[s]"));
     recorded(&KeptTrace { trace_id, has_expired, spans, lines, retention_ms: check::retention_ms(&call) }, change)
 }
