@@ -65,8 +65,8 @@ pub enum ApiError {
     #[error("{0}")]
     Stalled(String),
     /// A budget of this node or shard is exhausted.
-    #[error("too many requests in flight, try again later")]
-    Busy { retry_after_s: u64 },
+    #[error("too many requests in flight, try again later: {pool} is full; send less at once, or add memory and cores")]
+    Busy { pool: String, retry_after_s: u64 },
     /// The tenant is over a limit that its operator has set; the same request may pass later.
     #[error("{text}")]
     OverLimit { text: String, retry_after_s: u64 },
@@ -107,7 +107,7 @@ pub(crate) fn seconds_of(d: Duration) -> u64 {
 impl From<WriteError> for ApiError {
     fn from(error: WriteError) -> Self {
         match error {
-            WriteError::Busy { retry_after } => Self::Busy { retry_after_s: seconds_of(retry_after) },
+            WriteError::Busy { pool, retry_after } => Self::Busy { pool, retry_after_s: seconds_of(retry_after) },
             WriteError::Unavailable { reason, retry_after } => {
                 Self::Unavailable { reason, retry_after_s: seconds_of(retry_after) }
             }
@@ -280,7 +280,7 @@ impl ApiError {
 
     fn retry_after_s(&self) -> Option<u64> {
         match self {
-            Self::Busy { retry_after_s }
+            Self::Busy { retry_after_s, .. }
             | Self::OverLimit { retry_after_s, .. }
             | Self::Unavailable { retry_after_s, .. } => Some((*retry_after_s).max(1)),
             Self::NotReady { .. } | Self::Overloaded { .. } => Some(RETRY_AFTER_S),
@@ -476,7 +476,8 @@ mod tests {
 
     #[test]
     fn one_fact_in_every_protocol() {
-        let busy = ApiError::Busy { retry_after_s: 3 };
+        let busy = ApiError::Busy { pool: "the pool".to_owned(), retry_after_s: 3 };
+        assert!(busy.to_string().contains("try again later: the pool is full; send less"), "{busy}");
         let bad = ApiError::BadRequest("x".to_owned());
         let memory = ApiError::QueryMemory(Exceeded::Query { bytes_max: 5 << 20 });
         let overloaded = ApiError::Overloaded { reason: "o".to_owned() };

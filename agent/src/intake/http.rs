@@ -87,8 +87,10 @@ impl Gate {
                 format!("the body has {body_bytes} bytes, and the agent has {} for all requests", self.bytes_max);
             return Err(ApiError::TooLarge(text + ": send it in smaller pieces"));
         }
-        let place =
-            self.requests.clone().try_acquire_owned().map_err(|_| ApiError::Busy { retry_after_s: RETRY_AFTER_S })?;
+        let place = self.requests.clone().try_acquire_owned().map_err(|_| ApiError::Busy {
+            pool: "the agent's queue of requests".to_owned(),
+            retry_after_s: RETRY_AFTER_S,
+        })?;
         for outbox in &self.outboxes {
             Batches::check_room(outbox).await?;
         }

@@ -111,8 +111,8 @@ pub struct ShardPart {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum WriteError {
     /// A budget is exhausted; the same request may succeed later.
-    #[error("too many requests in flight")]
-    Busy { retry_after: Duration },
+    #[error("too many requests in flight: {pool} is full")]
+    Busy { pool: String, retry_after: Duration },
     /// No leader could be reached in time.
     #[error("{reason}")]
     Unavailable { reason: String, retry_after: Duration },

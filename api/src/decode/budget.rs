@@ -50,7 +50,7 @@ fn units_of(bytes: usize) -> usize {
 }
 
 fn busy() -> ApiError {
-    ApiError::Busy { retry_after_s: RETRY_AFTER_S }
+    ApiError::Busy { pool: "the pool of request bodies".to_owned(), retry_after_s: RETRY_AFTER_S }
 }
 
 impl Budget {

@@ -79,7 +79,8 @@ pub async fn receive(api: Api, socket: UdpSocket, packets: Packets, tenant: Stri
         };
         let started = Instant::now();
         let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
-            tell(&api, packets, started, Err(ApiError::Busy { retry_after_s: 1 }.into()));
+            let busy = ApiError::Busy { pool: "the queue of UDP packets".to_owned(), retry_after_s: 1 };
+            tell(&api, packets, started, Err(busy.into()));
             continue;
         };
         let (api, tenant) = (api.clone(), tenant.clone());

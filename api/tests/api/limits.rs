@@ -94,7 +94,7 @@ async fn what_the_cluster_refuses_is_worded_for_the_client() {
     let body = write_request(&[(labels, &[(NOW_S * 1000, 1.0)])]);
     let wait = Duration::from_secs(3);
     for (error, status, retry) in [
-        (WriteError::Busy { retry_after: wait }, 503, "3"),
+        (WriteError::Busy { pool: "the pool".to_owned(), retry_after: wait }, 503, "3"),
         (WriteError::Unavailable { reason: "no leader".to_owned(), retry_after: wait }, 503, "3"),
         (WriteError::TooLarge, 413, ""),
         (WriteError::Invalid("x".to_owned()), 400, ""),
