@@ -108,7 +108,7 @@ impl Shares {
             query_reserve: budget_bytes / 10,
             rule_queries_reserve: budget_bytes / 20,
             rules_reserve: budget_bytes / 32,
-            generator_reserve: budget_bytes / 32,
+            generator_reserve: budget_bytes / 16,
             tails_reserve: budget_bytes / 64,
         }
     }
