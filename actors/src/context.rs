@@ -166,7 +166,7 @@ impl NodeContext {
         Self {
             identity: Mutex::new(identity),
             multi: OnceLock::new(),
-            peers: Arc::new(Peers::new(book.clone())),
+            peers: Arc::new(Peers::new(book.clone(), config.memory_budget_bytes)),
             book,
             log: OnceLock::new(),
             gossip: OnceLock::new(),

@@ -11,7 +11,7 @@ pub mod proto {
 }
 
 pub use client::Peers;
-pub(crate) use client::{Call, MESSAGE_BYTES_MAX, answer, listed};
+pub(crate) use client::{Call, MESSAGE_BYTES_MAX, STREAM_WINDOW_BYTES, answer, listed};
 
 /// Time that a flush waits for a node, which writes and syncs blocks.
 pub(crate) const FLUSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);

@@ -24,6 +24,12 @@ use crate::shard::{Awaited, BlockSource, ListedBlock, ListedBlocks};
 /// Largest message either way: a request's parts, or a frame.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
+/// Bytes that a peer may send ahead in one reply. They wait in this node's memory.
+pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+/// Bounds of the same for all its replies. HTTP/2 allows less than 2 GiB.
+const WINDOW_BYTES_MIN: u64 = 64 << 20;
+const WINDOW_BYTES_MAX: u64 = 1 << 30;
+
 /// Time limit for a node to list a shard's blocks.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,13 +43,16 @@ pub(crate) struct Call {
 #[derive(Debug)]
 pub struct Peers {
     book: Arc<PeerBook>,
+    window_bytes: u32,
     cluster: Mutex<String>,
     clients: Mutex<HashMap<u64, (Address, NodeClient<Channel>)>>,
 }
 
 impl Peers {
-    pub fn new(book: Arc<PeerBook>) -> Self {
-        Self { book, cluster: Mutex::new(String::new()), clients: Mutex::new(HashMap::new()) }
+    pub fn new(book: Arc<PeerBook>, memory_budget_bytes: u64) -> Self {
+        // A full window stops all replies of a peer. This one exceeds the memory of queries, so their accounts refuse first.
+        let window_bytes = (memory_budget_bytes / 4).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) as u32;
+        Self { book, window_bytes, cluster: Mutex::new(String::new()), clients: Mutex::new(HashMap::new()) }
     }
 
     /// Names the cluster in every later request.
@@ -73,7 +82,7 @@ impl Peers {
 
     /// A client of the node at `address`, connected at its first use.
     pub fn connect(&self, address: &Address) -> Result<NodeClient<Channel>, PeerError> {
-        connect(address, self.book.link())
+        connect(address, self.book.link(), self.window_bytes)
     }
 
     async fn list(&self, node: NodeId, shard: u32, awaited: Option<AwaitedBlocks>) -> io::Result<ListBlocksReply> {
@@ -83,7 +92,7 @@ impl Peers {
     }
 }
 
-fn connect(address: &Address, link: &Arc<Link>) -> Result<NodeClient<Channel>, PeerError> {
+fn connect(address: &Address, link: &Arc<Link>, window_bytes: u32) -> Result<NodeClient<Channel>, PeerError> {
     let bad_address = |source| PeerError::BadAddress { address: address.to_string(), source: Arc::new(source) };
     let configured = |endpoint: Endpoint| {
         endpoint
@@ -92,8 +101,8 @@ fn connect(address: &Address, link: &Arc<Link>) -> Result<NodeClient<Channel>, P
             .http2_keep_alive_interval(Duration::from_secs(2))
             .keep_alive_timeout(Duration::from_secs(2))
             .keep_alive_while_idle(true)
-            .initial_stream_window_size(4 << 20)
-            .initial_connection_window_size(16 << 20)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(window_bytes)
     };
     let channel = address.connect_lazy(link, configured).map_err(bad_address)?;
     Ok(NodeClient::new(channel)
@@ -173,4 +182,51 @@ pub(crate) fn listed(record: BlockRecord) -> io::Result<ListedBlock> {
         },
         damaged,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http_body_util::Full;
+    use prost::Message;
+    use tonic::body::Body;
+    use tonic::service::Routes;
+    use tonic::transport::Server;
+    use tonic::transport::server::TcpIncoming;
+
+    use super::*;
+    use crate::rpc::proto::BlockChunk;
+
+    const CHUNK_BYTES: usize = 5 << 20;
+
+    /// Starts a peer that answers each call with one chunk.
+    fn peer() -> Address {
+        let chunk = BlockChunk { data: vec![7_u8; CHUNK_BYTES].into() }.encode_to_vec();
+        let mut framed = vec![0_u8];
+        framed.extend((chunk.len() as u32).to_be_bytes());
+        framed.extend(chunk);
+        let framed = Bytes::from(framed);
+        let router = Routes::default().into_axum_router().fallback_service(tower::service_fn(move |_| {
+            let reply = http::Response::new(Body::new(Full::new(framed.clone())));
+            async { Ok::<_, Infallible>(reply) }
+        }));
+        let address = trine_test_kit::own_address();
+        let incoming = TcpIncoming::bind(address).unwrap();
+        let server = Server::builder().add_routes(router.into());
+        tokio::spawn(async move { server.serve_with_incoming(incoming).await.unwrap() });
+        let name = address.to_string();
+        Address::new(&name, None)
+    }
+
+    #[tokio::test]
+    async fn a_reply_passes_twenty_unread_ones() {
+        let mut client = Peers::new(Arc::default(), 0).connect(&peer()).unwrap();
+        let mut replies = Vec::new();
+        for _ in 0..=20 {
+            replies.push(client.read_block(ReadBlockRequest::default()).await.unwrap().into_inner());
+        }
+        let last = tokio::time::timeout(Duration::from_secs(60), replies[20].message()).await;
+        assert_eq!(last.expect("the unread replies fill the window").unwrap().unwrap().data.len(), CHUNK_BYTES);
+    }
 }

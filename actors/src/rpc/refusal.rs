@@ -28,7 +28,7 @@ mod tests {
             tonic::transport::Endpoint::from_shared(format!("http://{closed}")).unwrap().connect().await.unwrap_err();
         let error = PeerError::from(Status::from_error(Box::new(nobody)));
         assert!(matches!(error, PeerError::Silent), "{error:?}");
-        let mut client = crate::rpc::Peers::new(std::sync::Arc::default())
+        let mut client = crate::rpc::Peers::new(std::sync::Arc::default(), 0)
             .connect(&trine_raft::Address::new(&closed, None))
             .unwrap();
         let status = client.status(crate::rpc::proto::StatusRequest::default()).await.unwrap_err();

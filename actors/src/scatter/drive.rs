@@ -21,7 +21,7 @@ use super::forward::{NodeAnswer, Out, tentative};
 use super::missed::Missed;
 use super::{Asked, ClusterScatter, Reply};
 use crate::error::PeerError;
-use crate::rpc::{answer, proto};
+use crate::rpc::{STREAM_WINDOW_BYTES, answer, proto};
 use crate::shard::ShardHandle;
 
 /// Time limit for a node to begin its answer.
@@ -244,10 +244,19 @@ impl Drive {
         let begin = begin.min(self.give_up.saturating_duration_since(Instant::now()));
         let stream = answer(begin, client.run_fragment(request)).await?;
         let memory = self.ctx.memory.clone();
+        let mut window = memory.open();
+        let mut received = 0_usize;
         let take = move |reply: std::result::Result<proto::FragmentReply, tonic::Status>| {
             match Reply::from_proto(reply.map_err(|s| Error::Io(std::io::Error::other(PeerError::from(s))))?)? {
-                // Charged until the engine has taken it apart.
-                Reply::Frame(frame) => Ok(Reply::Frame(memory::hold(&memory, frame)?)),
+                Reply::Frame(frame) => {
+                    received += frame.len();
+                    // The rest of a large answer fills the window of its stream whenever the engine pauses.
+                    if received > STREAM_WINDOW_BYTES as usize {
+                        window.set(u64::from(STREAM_WINDOW_BYTES))?;
+                    }
+                    // Charged until the engine has taken it apart.
+                    Ok(Reply::Frame(memory::hold(&memory, frame)?))
+                }
                 other => Ok(other),
             }
         };
