@@ -2,7 +2,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::slots::{current_turn, with_turn};
+use crate::slots::{current_turn, is_crowded, with_turn};
 
 /// Places for helping threads. Clones share them. Whoever finds none free does the work alone.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +27,9 @@ impl Helpers {
     /// Runs `job` on up to `most` other threads, on as many as have a place. It may begin late or, where the process has no
     /// thread for it, never: nobody may wait for a job that has not begun.
     pub(crate) fn run(&self, most: usize, job: impl Fn() + Clone + Send + 'static) {
+        if is_crowded() {
+            return;
+        }
         for _ in 0..most {
             let Some(place) = self.take() else { return };
             let job = job.clone();

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::cold::{self, ColdReader, Window, Windows};
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
-use crate::slots::{current_turn, with_turn};
+use crate::slots::{current_turn, is_crowded, with_turn};
 use crate::stop::Stop;
 
 /// Time for which one thread works before others help.
@@ -46,7 +46,7 @@ struct Shared<J: Job> {
     stop: Stop,
     /// The next chunk that no thread has taken.
     next: AtomicUsize,
-    /// The chunk at which a cold scan calls helpers: the first one, or a later one if they have left.
+    /// The chunk at which a scan calls helpers: the first one if it is cold, or a later one if they have left.
     recall: AtomicUsize,
     windows: Mutex<Windows>,
     /// `None` once no more helpers are wanted, so that one that starts late holds no memory of the query.
@@ -76,6 +76,9 @@ pub(crate) fn run<J: Job>(job: &Arc<J>, limits: &FragmentLimits) -> Result<Vec<J
     let early = (shared.clone(), job.clone());
     let _early = cold::on_first_miss(move || early.0.announce_early(&early.1));
     let own = shared.work(job, false, |left| {
+        if is_crowded() {
+            return;
+        }
         let is_recalled = job.chunk_count() - left >= shared.recall.load(Ordering::Relaxed);
         if is_recalled || alone_since.take_if(|since| since.elapsed() > ALONE).is_some() {
             shared.recall.store(usize::MAX, Ordering::Relaxed);
@@ -121,7 +124,7 @@ impl<J: Job> Shared<J> {
         is_helper: bool,
         partial: &mut J::Partial,
     ) -> Result<ControlFlow<()>> {
-        if is_helper && reader.is_some_and(ColdReader::is_crowded) {
+        if is_helper && (is_crowded() || reader.is_some_and(ColdReader::is_crowded)) {
             // The distance doubles, because each call adds partial results.
             self.recall.store(2 * self.next.load(Ordering::Relaxed), Ordering::Relaxed);
             return Ok(ControlFlow::Break(()));

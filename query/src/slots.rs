@@ -6,6 +6,7 @@ mod queue;
 mod tests;
 mod turn;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use trine_store::fair::{Limit, Pool, Report};
 
 use self::queue::{Owner, Phase, Queue, SLICE, Seat, Trial};
 pub use self::turn::Turn;
-pub(crate) use self::turn::{check_turn, current_turn, with_turn};
+pub(crate) use self::turn::{check_turn, current_turn, is_crowded, with_turn};
 use crate::error::{Error, Result};
 use crate::memory::Account;
 use crate::panics::contain;
@@ -32,6 +33,8 @@ pub struct Slots(Arc<Shared>);
 struct Shared {
     epoch: Instant,
     state: Mutex<State>,
+    /// A copy from the queue, which helpers read without its lock.
+    is_crowded: AtomicBool,
     /// Only counts waits and refusals.
     tallies: Pool,
 }
@@ -87,7 +90,8 @@ impl Slots {
         let tallies = Pool::new(Limit { capacity: queue.slots(), reserve: 0 });
         #[expect(clippy::disallowed_methods, reason = "turns are measured in real time")]
         let epoch = Instant::now();
-        Self(Arc::new(Shared { epoch, state: Mutex::new(State { queue, dispatched: Duration::ZERO }), tallies }))
+        let state = Mutex::new(State { queue, dispatched: Duration::ZERO });
+        Self(Arc::new(Shared { epoch, state, is_crowded: AtomicBool::new(false), tallies }))
     }
 
     /// Blocking threads that jobs and their helpers can hold. The runtime needs them on top of those for other work.
@@ -161,7 +165,7 @@ impl Slots {
         let make = |id| Job { turn: Arc::new(Turn::new(self, id, tenant, memory)), start, away: 0 };
         let (mut state, now) = self.lock();
         let turn = state.queue.enter(owner, seat, trial, now, make).turn.clone();
-        let starts = state.grant(now);
+        let starts = state.grant(now, &self.0.is_crowded);
         if seat == Seat::Inline && !turn.has_seat() {
             state.queue.leave(turn.id, now);
         }
@@ -185,7 +189,7 @@ impl Slots {
     fn change<T>(&self, change: impl FnOnce(&mut Queue<Job>, Duration) -> T) -> T {
         let (mut state, now) = self.lock();
         let changed = change(&mut state.queue, now);
-        let starts = state.grant(now);
+        let starts = state.grant(now, &self.0.is_crowded);
         drop(state);
         spawn(starts);
         changed
@@ -218,7 +222,7 @@ impl std::fmt::Debug for Slots {
 type Starts = Vec<(Arc<Turn>, Handle, Body)>;
 
 impl State {
-    fn grant(&mut self, now: Duration) -> Starts {
+    fn grant(&mut self, now: Duration, is_crowded: &AtomicBool) -> Starts {
         self.dispatched = now;
         let mut starts = Vec::new();
         while let Some(entry) = self.queue.grant(now) {
@@ -227,6 +231,7 @@ impl State {
                 starts.push((entry.job.turn.clone(), runtime, body));
             }
         }
+        is_crowded.store(self.queue.is_crowded, Ordering::Relaxed);
         starts
     }
 }

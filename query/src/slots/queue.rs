@@ -82,6 +82,13 @@ pub(super) struct Entry<T> {
     since: Duration,
 }
 
+impl<T> Entry<T> {
+    /// Whether it has had a turn, and wants a core now.
+    fn competes(&self) -> bool {
+        self.is_long && matches!(self.phase, Phase::Running | Phase::Paused)
+    }
+}
+
 /// Time in slots, which fades.
 #[derive(Clone, Copy, Debug, Default)]
 struct Recent {
@@ -108,6 +115,7 @@ impl<T> Group<T> {
         let mut load = Load::default();
         for entry in self.entries.iter().filter(|entry| entry.phase != Phase::New) {
             load.seats[entry.seat as usize] += 1;
+            load.competing += u64::from(entry.competes());
             load.has_long_fragment |= entry.seat == Seat::Fragment && now >= entry.began + LONG;
             if entry.phase == Phase::Running && now < entry.since + OVERDUE {
                 load.running += 1;
@@ -130,6 +138,7 @@ struct Load {
     seats: [u64; SEATS.len()],
     /// Owners with a seat of each kind.
     owners: [u64; SEATS.len()],
+    competing: u64,
     running: u64,
     running_long: u64,
     running_parked: u64,
@@ -140,13 +149,16 @@ struct Load {
 pub(super) struct Queue<T> {
     cores: u64,
     tickets: u64,
+    /// Whether the long jobs of several tenants wanted all cores at the last grant. They then get one thread for each core,
+    /// because more would only hold up raft and writes. One tenant alone overlaps its waits for the disk.
+    pub(super) is_crowded: bool,
     groups: Vec<Group<T>>,
     idle: HashMap<Owner, Recent>,
 }
 
 impl<T> Queue<T> {
     pub(super) fn new(cores: usize) -> Self {
-        Self { cores: cores.max(1) as u64, tickets: 0, groups: Vec::new(), idle: HashMap::new() }
+        Self { cores: cores.max(1) as u64, tickets: 0, is_crowded: false, groups: Vec::new(), idle: HashMap::new() }
     }
 
     /// Two for each core, because a job also waits for the disk. Rules have one more.
@@ -215,6 +227,7 @@ impl<T> Queue<T> {
     /// Gives a free slot to the job whose turn it is.
     pub(super) fn grant(&mut self, now: Duration) -> Option<&mut Entry<T>> {
         let (queries, rules) = (self.load(false, now), self.load(true, now));
+        self.is_crowded = queries.competing + rules.competing >= self.cores && self.tenants_compete();
         let has_room = queries.running + rules.running.saturating_sub(1) < self.slots();
         // Beyond their own slot and half of the others, rules get only the slots that no query wants.
         let rules_lead = rules.running <= self.cores;
@@ -222,7 +235,8 @@ impl<T> Queue<T> {
             let is_rules = group.owner.is_rules;
             let has_slot = has_room || (is_rules && rules.running == 0);
             let own = has_slot.then(|| group.load(now))?;
-            let (ticket, position, seat) = self.first_ready(group, &own, if is_rules { &rules } else { &queries })?;
+            let (all, others) = if is_rules { (&rules, &queries) } else { (&queries, &rules) };
+            let (ticket, position, seat) = self.first_ready(group, &own, all, self.long_max(others))?;
             let seconds = group.recent.seconds_at(now) + own.running as f64 * SLICE.as_secs_f64();
             Some(((is_rules != rules_lead, (seconds * 1e6) as u64, ticket), index, position, seat))
         });
@@ -236,8 +250,23 @@ impl<T> Queue<T> {
         Some(entry)
     }
 
+    fn tenants_compete(&self) -> bool {
+        let mut groups = self.groups.iter().filter(|group| group.entries.iter().any(Entry::competes));
+        groups.next().is_some_and(|first| groups.any(|other| other.owner.tenant != first.owner.tenant))
+    }
+
+    /// Long queries that may run beside the rules, or the reverse.
+    fn long_max(&self, others: &Load) -> u64 {
+        if self.is_crowded {
+            self.cores - others.competing.min(self.cores / 2)
+        } else {
+            // One slot is kept for first turns, so a small query seldom waits at all.
+            self.slots() - 1
+        }
+    }
+
     /// The ticket, position and seat of the first job of a group that could use a slot.
-    fn first_ready(&self, group: &Group<T>, own: &Load, all: &Load) -> Option<(u64, usize, Seat)> {
+    fn first_ready(&self, group: &Group<T>, own: &Load, all: &Load, long_max: u64) -> Option<(u64, usize, Seat)> {
         let is_free = SEATS.map(|seat| self.has_seat(seat, own, all));
         let is_stuck = own.has_long_fragment || own.seats[Seat::Fragment as usize] == 0;
         let seat_for = |entry: &Entry<T>| match entry.phase {
@@ -248,8 +277,7 @@ impl<T> Queue<T> {
             }
             // Scans of a bucket leave half of the slots to queries of local data.
             Phase::Paused if entry.seat == Seat::Parked && own.running_parked >= self.cores => None,
-            // One slot is kept for first turns, so a small query seldom waits at all.
-            Phase::Paused => (all.running_long < self.slots() - 1).then_some(entry.seat),
+            Phase::Paused => (all.running_long < long_max).then_some(entry.seat),
             Phase::Running | Phase::Away => None,
         };
         let entries = group.entries.iter().enumerate();
@@ -273,6 +301,7 @@ impl<T> Queue<T> {
                 all.seats[kind] += count;
                 all.owners[kind] += u64::from(count > 0);
             }
+            all.competing += own.competing;
             all.running += own.running;
             all.running_long += own.running_long;
         }

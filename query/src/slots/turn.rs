@@ -60,6 +60,11 @@ pub(crate) fn current_turn() -> Option<Arc<Turn>> {
     TURN.with_borrow(Clone::clone)
 }
 
+/// Whether this thread's job must do without helpers, because long jobs have all cores.
+pub(crate) fn is_crowded() -> bool {
+    TURN.with_borrow(|turn| turn.as_ref().is_some_and(|turn| turn.slots.0.is_crowded.load(Relaxed)))
+}
+
 /// Pauses this thread if its job's turn is over. Fails if that job must end.
 pub(crate) fn check_turn(now: Instant) -> Result<()> {
     TURN.with_borrow(|turn| turn.as_ref().map_or(Ok(()), |turn| turn.check(now)))
@@ -140,6 +145,10 @@ impl Turn {
     fn away<T>(&self, wait: impl FnOnce() -> T) -> Result<T> {
         self.slots.change(|queue, now| {
             let Some(entry) = queue.get(self.id) else { return };
+            if entry.phase == Phase::Paused {
+                // No grant will wake the threads that have paused.
+                self.granted.notify_all();
+            }
             entry.job.away += 1;
             self.until_ns.store(u64::MAX, Relaxed);
             queue.shift(self.id, Phase::Away, self.threads.load(Relaxed), now);
@@ -186,6 +195,10 @@ impl Turn {
             let (mut state, _) = self.slots.lock();
             if state.queue.get(self.id).is_none_or(|entry| entry.phase != Phase::Paused) {
                 return Ok(());
+            }
+            // `cancel` sets its flag before it takes the lock, so its signal is never missed.
+            if self.is_cancelled.load(Relaxed) {
+                return Err(Error::Canceled);
             }
             drop(self.granted.wait_timeout(state, TICK).unwrap_or_else(PoisonError::into_inner));
             self.check_end()?;
@@ -255,6 +268,10 @@ impl Turn {
     pub(super) fn leave(&self) {
         if let Some(entry) = self.slots.change(|queue, now| queue.leave(self.id, now)) {
             self.note_left(entry.waited);
+        }
+        // The paused helpers of a failed job still hold its memory.
+        if self.threads.load(Relaxed) > 0 {
+            self.granted.notify_all();
         }
     }
 

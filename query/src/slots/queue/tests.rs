@@ -86,7 +86,7 @@ fn tenants_get_equal_time_whatever_they_ask_for() {
     let mut node = Node::with(&[("a", 30), ("b", 1), ("c", 3), ("d", 1), ("e", 9)]);
     node.pass(300);
     let turns = node.pass(500);
-    assert!(turns.len() == 5 && turns.values().all(|count| (270..=330).contains(count)), "{turns:?}");
+    assert!(turns.len() == 5 && turns.values().all(|count| (170..=230).contains(count)), "{turns:?}");
 }
 
 #[test]
@@ -98,6 +98,20 @@ fn heavy_queries_of_one_tenant_hold_memory_three_at_a_time_and_keep_their_order(
     node.grant();
     let begun = node.queue.entries().filter(|entry| entry.phase != Phase::New);
     assert_eq!(begun.map(|entry| entry.id).collect::<Vec<_>>(), [2, 3, 4]);
+}
+
+#[test]
+fn long_jobs_of_several_tenants_run_one_to_a_core() {
+    let turns = |jobs: &[(&'static str, usize)]| {
+        let mut node = Node::with(jobs);
+        node.pass(100);
+        let turns = node.pass(10);
+        (turns.values().sum::<usize>(), turns.get("a!").copied().unwrap_or(0), node.queue.is_crowded)
+    };
+    assert_eq!(turns(&[("a", 3)]), (30, 0, false));
+    assert_eq!(turns(&[("a", 2), ("a!", 1)]), (30, 10, false));
+    assert_eq!(turns(&[("a", 3), ("b", 3), ("c", 3)]), (20, 0, true));
+    assert_eq!(turns(&[("a", 3), ("b", 3), ("a!", 3)]), (20, 10, true));
 }
 
 #[test]
