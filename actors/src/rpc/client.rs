@@ -50,7 +50,7 @@ pub struct Peers {
 
 impl Peers {
     pub fn new(book: Arc<PeerBook>, memory_budget_bytes: u64) -> Self {
-        // A full window stops all replies of a peer. This one exceeds the memory of queries, so their accounts refuse first.
+        // A full window stops all replies of a peer. It follows the memory of queries, so that their accounts refuse first.
         let window_bytes = (memory_budget_bytes / 4).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) as u32;
         Self { book, window_bytes, cluster: Mutex::new(String::new()), clients: Mutex::new(HashMap::new()) }
     }
