@@ -66,6 +66,17 @@ impl Buckets {
         self.count.push(count);
     }
 
+    /// Removes empty buckets, but keeps their memory. Returns whether there were any.
+    pub(super) fn drop_empty(&mut self) -> bool {
+        let has_empty = self.count.contains(&0.0);
+        if has_empty {
+            let mut counts = self.count.iter();
+            self.index.retain(|_| counts.next() != Some(&0.0));
+            self.count.retain(|count| *count != 0.0);
+        }
+        has_empty
+    }
+
     /// Runs of buckets without a gap.
     fn spans_count(&self) -> usize {
         let gaps = self.index.windows(2).filter(|pair| pair[0].checked_add(1) != Some(pair[1])).count();
@@ -243,14 +254,24 @@ impl Histogram {
         self.negative.map(f);
     }
 
-    /// Removes empty buckets.
+    /// Removes empty buckets, and frees their memory.
     pub fn compact(&mut self) {
         for side in [&mut self.positive, &mut self.negative] {
-            if side.count.contains(&0.0) {
-                let kept: Vec<(i32, f64)> = side.iter().filter(|(_, count)| *count != 0.0).collect();
-                (side.index, side.count) = kept.into_iter().unzip();
+            if side.drop_empty() {
+                side.index.shrink_to_fit();
+                side.count.shrink_to_fit();
             }
         }
+    }
+
+    /// Becomes a copy of `other`, in the memory that it has.
+    pub(super) fn copy_from(&mut self, other: &Self) {
+        let (mut positive, mut negative) = (std::mem::take(&mut self.positive), std::mem::take(&mut self.negative));
+        for (own, theirs) in [(&mut positive, &other.positive), (&mut negative, &other.negative)] {
+            own.index.clone_from(&theirs.index);
+            own.count.clone_from(&theirs.count);
+        }
+        *self = Self { positive, negative, custom: other.custom.clone(), ..*other };
     }
 
     /// [`Self::compact`], in passing.
@@ -313,10 +334,8 @@ impl HistogramColumn {
         }
     }
 
-    pub(super) fn remove(&mut self, step: usize) {
-        if let Some(slot) = self.0.as_mut().and_then(|steps| steps.get_mut(step)) {
-            *slot = None;
-        }
+    pub(super) fn remove(&mut self, step: usize) -> Option<Arc<Histogram>> {
+        self.0.as_mut()?.get_mut(step)?.take()
     }
 
     pub(super) fn clear(&mut self) {

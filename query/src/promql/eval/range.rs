@@ -9,7 +9,7 @@ use crate::promql::functions::is_absent;
 use crate::promql::functions::native::{self, Column, Notes, Samples};
 use crate::promql::functions::range::{RangeFn, Windows};
 use crate::promql::functions::slide::Slider;
-use crate::promql::histogram::{Histogram, ResetHint};
+use crate::promql::histogram::{Histogram, HistogramColumn, ResetHint};
 use crate::promql::parser::METRIC_NAME;
 use crate::promql::plan::{Grid, Node, RangeCall};
 use trine_store::model::Labels;
@@ -104,7 +104,15 @@ impl Evaluator {
             column
         } else {
             let mut notes = Notes::default();
-            let column = native::eval_steps(call.function, samples, &call.windows, params, &mut notes, &self.stop)?;
+            let column = native::eval_steps(
+                call.function,
+                samples,
+                &call.windows,
+                params,
+                &mut notes,
+                HistogramColumn::default(),
+                &self.stop,
+            )?;
             self.annotations.notes(&mut notes, metric, call.span);
             column
         };

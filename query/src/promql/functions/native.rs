@@ -287,13 +287,14 @@ impl Column {
 }
 
 /// Evaluates `function` at every step over one series of any samples, of which stale markers remain only for the instant
-/// functions. `params(step)` gives its parameters.
+/// functions. `params(step)` gives its parameters. Rates reuse the memory of `spare`, the results of an earlier series.
 pub(in crate::promql) fn eval_steps<'p>(
     function: RangeFn,
     samples: &Samples,
     windows: &Windows,
     params: impl Fn(usize) -> &'p [f64],
     notes: &mut Notes,
+    mut spare: HistogramColumn,
     stop: &Stop,
 ) -> crate::error::Result<Column> {
     let mut check = stop.paced();
@@ -307,7 +308,7 @@ pub(in crate::promql) fn eval_steps<'p>(
             points.ts.len() + points.hs.len() * points.hs.last().map_or(0, |h| h.bytes() as usize / size_of::<f64>()),
         )?;
         let result = match windows.extension {
-            Extension::None => eval(function, &points, &window, params(step), notes),
+            Extension::None => eval(function, &points, &window, params(step), notes, spare.remove(step)),
             Extension::Anchored | Extension::Smoothed => {
                 extended::eval(function, windows.extension, &points, &window, notes)
             }
@@ -324,7 +325,14 @@ pub(in crate::promql) fn eval_steps<'p>(
     Ok(out)
 }
 
-fn eval(f: RangeFn, points: &Points<'_>, window: &Window, params: &[f64], notes: &mut Notes) -> Option<Out> {
+fn eval(
+    f: RangeFn,
+    points: &Points<'_>,
+    window: &Window,
+    params: &[f64],
+    notes: &mut Notes,
+    spare: Option<Arc<Histogram>>,
+) -> Option<Out> {
     use RangeFn::*;
     let seconds = |ms: i64| ms as f64 / 1000.0;
     match f {
@@ -345,9 +353,9 @@ fn eval(f: RangeFn, points: &Points<'_>, window: &Window, params: &[f64], notes:
                 _ => Out::Float(seconds(last.time_ms)),
             })
         }
-        Rate => rate::extrapolated(points, window, (true, true), notes),
-        Increase => rate::extrapolated(points, window, (true, false), notes),
-        Delta => rate::extrapolated(points, window, (false, false), notes),
+        Rate => rate::extrapolated(points, window, (true, true), notes, spare),
+        Increase => rate::extrapolated(points, window, (true, false), notes, spare),
+        Delta => rate::extrapolated(points, window, (false, false), notes, spare),
         Irate => rate::instant(points, true, notes),
         Idelta => rate::instant(points, false, notes),
         Resets => change::resets(&points.merged()),

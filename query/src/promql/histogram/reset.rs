@@ -139,7 +139,7 @@ impl Seen {
         };
         let not_reset = !self.stale && self.counter.as_ref().is_some_and(continues);
         self.stale = false;
-        self.counter = Some(h.clone());
+        self.counter.get_or_insert_default().copy_from(h);
         if not_reset { ResetHint::NotReset } else { ResetHint::Unknown }
     }
 

@@ -303,7 +303,7 @@ impl Run<'_, '_> {
                 None => self.frames.vector(position, labels, &[&column.values], &column.histograms, false)?,
             }
         }
-        lane.buffer = column.values;
+        lane.before = column;
         Ok(())
     }
 }
@@ -315,8 +315,8 @@ struct Lane<'p> {
     slider: Slider,
     stop: &'p Stop,
     notes: Notes,
-    /// Values of the column before.
-    buffer: Vec<f64>,
+    /// The results of the series before, whose memory is reused.
+    before: Column,
     held: Charge,
 }
 
@@ -324,23 +324,32 @@ impl<'p> Lane<'p> {
     fn new(pushed: &'p Pushed, windows: Windows, memory: &Account, stop: &'p Stop) -> Result<Self> {
         let mut held = memory.open();
         held.add((windows.count * size_of::<f64>()) as u64)?;
-        let (slider, buffer) = (Slider::new(pushed.function, windows, stop.clone()), Vec::with_capacity(windows.count));
-        Ok(Self { pushed, windows, slider, stop, notes: Notes::default(), buffer, held })
+        let slider = Slider::new(pushed.function, windows, stop.clone());
+        let before = Column { values: Vec::with_capacity(windows.count), ..Column::default() };
+        Ok(Self { pushed, windows, slider, stop, notes: Notes::default(), before, held })
     }
 
     fn eval(&mut self, samples: &mut Samples) -> Result<Column> {
-        let Self { pushed, windows, slider, stop, notes, buffer, held } = self;
+        let Self { pushed, windows, slider, stop, notes, before, held } = self;
         let (function, params) = (pushed.function, &pushed.params);
         if !function.wants_stale_markers() || windows.extension != Extension::None {
             samples.drop_stale();
         }
         if !samples.is_plain() {
-            return native::eval_steps(function, samples, windows, |_| params, notes, stop);
+            return native::eval_steps(
+                function,
+                samples,
+                windows,
+                |_| params,
+                notes,
+                std::mem::take(&mut before.histograms),
+                stop,
+            );
         }
         let bytes = (windows.count * size_of::<f64>()) as u64;
         let bytes = bytes + Slider::bytes(windows.count, samples.times_ms.len() as u64);
         held.set(bytes.max(held.bytes()))?;
-        let mut values = std::mem::take(buffer);
+        let mut values = std::mem::take(&mut before.values);
         values.clear();
         if samples.gaps.is_empty() {
             slider.eval_into(&samples.times_ms, &samples.values, |_| params, &mut values)?;

@@ -20,17 +20,31 @@ fn overlaps(prev: (i64, i64), start: i64) -> bool {
     start != 0 && start < prev.1 && start != prev.0
 }
 
-/// (start, time) of the samples; 0 for an unknown start.
-fn spans(ts: &[i64], starts: &[i64]) -> Vec<(i64, i64)> {
-    ts.iter().enumerate().map(|(i, t)| (starts.get(i).copied().unwrap_or(0), *t)).collect()
+/// The times of a window's samples, and their start timestamps if they have any.
+#[derive(Clone, Copy)]
+struct Spans<'a> {
+    ts: &'a [i64],
+    starts: &'a [i64],
 }
 
-/// `(is_counter, per_second)` tell the three functions apart.
+impl Spans<'_> {
+    /// (start, time) of a sample; 0 for an unknown start.
+    fn at(self, i: usize) -> (i64, i64) {
+        (self.starts.get(i).copied().unwrap_or(0), self.ts[i])
+    }
+
+    fn resets_at(self, i: usize) -> bool {
+        is_start_reset(self.at(i - 1), self.at(i))
+    }
+}
+
+/// `(is_counter, per_second)` tell the three functions apart. The result may overwrite `spare`.
 pub(super) fn extrapolated(
     points: &Points<'_>,
     window: &Window,
     (is_counter, per_second): (bool, bool),
     notes: &mut Notes,
+    spare: Option<Arc<Histogram>>,
 ) -> Option<Out> {
     if !points.ts.is_empty() && !points.hs.is_empty() {
         notes.add(Note::MixedFloatsHistograms);
@@ -39,13 +53,13 @@ pub(super) fn extrapolated(
     let of_floats = points.hs.is_empty();
     let (ts, starts) = if of_floats { (points.ts, points.starts) } else { (points.hts, points.hstarts) };
     let starts = if is_counter { starts } else { &[] };
-    let spans = spans(ts, starts);
+    let spans = Spans { ts, starts };
     let (first, last) = (*ts.first()?, *ts.last()?);
     let (mut float, mut histogram) = (0.0, None);
     if of_floats {
-        float = float_change(points.vs, &spans, is_counter, notes);
+        float = float_change(points.vs, spans, is_counter, notes);
     } else if points.hs.len() > 1 {
-        histogram = Some(histogram_change(points.hs, &spans, is_counter, notes)?);
+        histogram = Some(histogram_change(points.hs, spans, is_counter, notes, spare)?);
     }
     let begin = window.end_ms - window.range_ms;
     let mut to_start = (first - begin) as f64 / 1000.0;
@@ -53,7 +67,7 @@ pub(super) fn extrapolated(
     let mut sampled = (last - first) as f64 / 1000.0;
     let spacing = if ts.len() > 1 { sampled / (ts.len() - 1) as f64 } else { 0.0 };
     let threshold = spacing * 1.1;
-    let start = spans[0].0;
+    let start = spans.at(0).0;
     if start != 0 && start > begin && start < first {
         // The counter was zero at its start, so there is nothing to extrapolate on the left.
         to_start = 0.0;
@@ -62,8 +76,8 @@ pub(super) fn extrapolated(
             float += points.vs[0];
         } else {
             match &mut histogram {
-                None => histogram = Some(Histogram::clone(&points.hs[0])),
-                Some(h) => add(h, &points.hs[0], notes)?,
+                None => histogram = Some(points.hs[0].clone()),
+                Some(h) => add(Arc::make_mut(h), &points.hs[0], notes)?,
             }
         }
     } else if ts.len() == 1 {
@@ -93,8 +107,8 @@ pub(super) fn extrapolated(
     Some(match histogram {
         None => Out::Float(float * factor),
         Some(mut h) => {
-            h.mul(factor);
-            Out::of(h)
+            Arc::make_mut(&mut h).mul(factor);
+            Out::Histogram(h)
         }
     })
 }
@@ -113,12 +127,12 @@ pub(super) fn sub(total: &mut Histogram, other: &Histogram, notes: &mut Notes) -
     Some(())
 }
 
-fn float_change(vs: &[f64], spans: &[(i64, i64)], is_counter: bool, notes: &mut Notes) -> f64 {
+fn float_change(vs: &[f64], spans: Spans<'_>, is_counter: bool, notes: &mut Notes) -> f64 {
     let mut change = vs[vs.len() - 1] - vs[0];
     if is_counter {
         note_overlap(spans, notes);
         for i in 1..vs.len() {
-            if vs[i] < vs[i - 1] || is_start_reset(spans[i - 1], spans[i]) {
+            if vs[i] < vs[i - 1] || spans.resets_at(i) {
                 change += vs[i - 1];
             }
         }
@@ -127,8 +141,8 @@ fn float_change(vs: &[f64], spans: &[(i64, i64)], is_counter: bool, notes: &mut 
 }
 
 /// Once a series and window.
-fn note_overlap(spans: &[(i64, i64)], notes: &mut Notes) {
-    if spans.windows(2).any(|w| overlaps(w[0], w[1].0)) {
+fn note_overlap(spans: Spans<'_>, notes: &mut Notes) {
+    if (1..spans.starts.len()).any(|i| overlaps(spans.at(i - 1), spans.starts[i])) {
         notes.add(Note::StartOverlap);
     }
 }
@@ -136,16 +150,17 @@ fn note_overlap(spans: &[(i64, i64)], notes: &mut Notes) {
 /// The change from the first to the last of at least two histograms.
 fn histogram_change(
     hs: &[Arc<Histogram>],
-    spans: &[(i64, i64)],
+    spans: Spans<'_>,
     is_counter: bool,
     notes: &mut Notes,
-) -> Option<Histogram> {
+    spare: Option<Arc<Histogram>>,
+) -> Option<Arc<Histogram>> {
     let (first, last) = (&hs[0], &hs[hs.len() - 1]);
     let is_gauge = |h: &Histogram| h.hint == ResetHint::Gauge;
     // After a reset the first histogram does not matter, however its buckets are laid out.
     let empty;
     let mut prev: &Histogram = first;
-    if is_counter && (is_start_reset(spans[0], spans[1]) || hs[1].is_reset_after(first)) {
+    if is_counter && (spans.resets_at(1) || hs[1].is_reset_after(first)) {
         empty = Histogram { schema: hs[1].schema, custom: hs[1].custom.clone(), ..Histogram::default() };
         prev = &empty;
     }
@@ -160,13 +175,20 @@ fn histogram_change(
         return None;
     }
     let schema = between.iter().map(|h| h.schema).fold(prev.schema.min(last.schema), i32::min);
-    let mut change = last.to_schema(schema);
-    sub(&mut change, prev, notes)?;
+    let is_reused = spare.is_some();
+    let mut result = spare.unwrap_or_default();
+    let change = Arc::make_mut(&mut result);
+    if schema == last.schema {
+        change.copy_from(last);
+    } else {
+        *change = last.to_schema(schema);
+    }
+    sub(change, prev, notes)?;
     if is_counter {
         note_overlap(spans, notes);
         for i in 1..hs.len() {
-            if is_start_reset(spans[i - 1], spans[i]) || hs[i].is_reset_after(prev) {
-                add(&mut change, prev, notes)?;
+            if spans.resets_at(i) || hs[i].is_reset_after(prev) {
+                add(change, prev, notes)?;
             }
             prev = &hs[i];
         }
@@ -174,7 +196,14 @@ fn histogram_change(
         notes.add(Note::NotGauge);
     }
     change.hint = ResetHint::Gauge;
-    Some(change.compacted())
+    if is_reused {
+        change.positive.drop_empty();
+        change.negative.drop_empty();
+    } else {
+        // The caller may keep this result, and is charged only for its buckets.
+        change.compact();
+    }
+    Some(result)
 }
 
 /// From the last two samples.
@@ -225,6 +254,23 @@ pub(super) fn instant(points: &Points<'_>, is_rate: bool, notes: &mut Notes) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::promql::histogram::Buckets;
+
+    #[test]
+    fn a_rate_overwrites_the_result_of_the_series_before() {
+        let counter = |count: [f64; 3]| {
+            let positive = Buckets { index: vec![1, 2, 3], count: count.to_vec() };
+            Arc::new(Histogram { count: count.iter().sum(), positive, ..Histogram::default() })
+        };
+        let (hs, spans) = ([[1.0, 2.0, 3.0], [2.0, 2.0, 7.0]].map(counter), Spans { ts: &[1, 2], starts: &[] });
+        let change = |spare| histogram_change(&hs, spans, true, &mut Notes::default(), spare).unwrap();
+        let spare = counter([9.0; 3]);
+        let memory = (Arc::as_ptr(&spare), spare.positive.count.as_ptr());
+        let reused = change(Some(spare));
+        assert_eq!((Arc::as_ptr(&reused), reused.positive.count.as_ptr()), memory);
+        assert_eq!(reused.positive, Buckets { index: vec![1, 3], count: vec![1.0, 4.0] });
+        assert_eq!(reused, change(None));
+    }
 
     #[test]
     fn starts_that_mean_a_reset() {
