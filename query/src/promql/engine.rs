@@ -120,7 +120,7 @@ async fn run(
     let query = Query { scatter, ctx, text, expr, request, held_before: ctx.memory.held_bytes() };
     let evaluated = evaluate(&query, plan, samples_max, Annotations::default(), None).await;
     let mut outcome = match evaluated {
-        Err(error) if may_slice && holds_too_much(&error) => Box::pin(slices::run(&query, grid)).await?,
+        Err(error) if may_slice && holds_too_much(&error) => Box::pin(slices::run(&query, grid, error)).await?,
         evaluated => evaluated?,
     };
     let phases = &mut outcome.stats.phases;

@@ -1,7 +1,7 @@
 //! Evaluates a range in slices of steps, if the whole does not fit the query's memory (ADR 0070).
 //!
 //! A series takes room for every step of its grid. A slice has fewer steps, and only the series that live during them.
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hashbrown::{HashMap, HashSet};
 use trine_store::model::Labels;
@@ -16,7 +16,7 @@ use crate::promql::annotations::Annotations;
 use crate::promql::counts::StepCounts;
 use crate::promql::fetch::Replies;
 use crate::promql::labels;
-use crate::promql::local::{holds_too_much, too_many_samples};
+use crate::promql::local::holds_too_much;
 use crate::promql::plan::{Grid, Plan, SelectPlan, plan_on};
 use crate::promql::value::{MatrixSeries, Stats, Value};
 use crate::scatter::Completeness;
@@ -37,14 +37,18 @@ pub(super) fn are_possible(plan: &Plan, has_filters: bool) -> bool {
     plan.grid.count > 1 && !(has_filters && selects.any(|select| select.matchers.iter().any(is_filter)))
 }
 
-/// Evaluates all steps of `whole`, after an attempt at once has failed.
-pub(super) async fn run(query: &Query<'_>, whole: Grid) -> Result<Outcome> {
+/// Evaluates all steps of `whole`, after an attempt at once has failed with `refusal`.
+pub(super) async fn run(query: &Query<'_>, whole: Grid, refusal: Error) -> Result<Outcome> {
     let Query { scatter, ctx, expr, request, .. } = *query;
     aside::leave(ctx).await?;
     let steps_min = whole.count.div_ceil(SLICES_MAX);
     let (mut done, mut steps) = (0, whole.count.div_ceil(CUTS));
     let mut joined = Joined::new(&ctx.memory);
     wait_for_release(&ctx.memory, query.held_before).await;
+    #[expect(clippy::disallowed_methods, reason = "slices that cannot meet the deadline are given up")]
+    let began = Instant::now();
+    let time_max_ms = ctx.deadline.saturating_duration_since(began).as_millis() as u64;
+    let answer_samples_max = request.samples_max.min(ctx.memory.bytes_max() / POINT_BYTES as u64);
     while done < whole.count {
         let grid = Grid { start_ms: whole.at(done), step_ms: whole.step_ms, count: steps.min(whole.count - done) };
         let plan = plan_on(grid, expr, &request, &|matchers| scatter.splits_series(matchers), scatter.has_filters())?;
@@ -62,11 +66,20 @@ pub(super) async fn run(query: &Query<'_>, whole: Grid) -> Result<Outcome> {
             }
             Err(error) => return Err(error),
         }
-        if joined.samples > request.samples_max {
-            return Err(too_many_samples());
+        let is_too_slow =
+            done < whole.count && outruns(began.elapsed().as_millis() as u64, time_max_ms, done, whole.count);
+        if is_too_slow || outruns(joined.samples, answer_samples_max, done, whole.count) {
+            return Err(refusal);
         }
     }
     Ok(joined.finish())
+}
+
+/// Whether `done` of `count` steps have used more than their share of a limit, so that the query is hopeless.
+fn outruns(used: u64, limit: u64, done: usize, count: usize) -> bool {
+    // A few steps say little about the range.
+    let steps = done.max(count.div_ceil(CUTS));
+    u128::from(used) * count as u128 > u128::from(limit) * steps as u128
 }
 
 /// The cancelled fragment of a failed attempt holds memory of the same account until its threads have noticed.

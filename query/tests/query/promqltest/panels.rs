@@ -1,5 +1,5 @@
 //! Panels with small answers fit a small account, however many series they read.
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures::stream::BoxStream;
@@ -54,6 +54,9 @@ async fn weeks_of_pod_churn_are_answered_in_slices() {
         "max by (zone) (memory * on (pod) group_left memory)",
         "quantile(2, max_over_time(memory[4m:2m]))",
         "memory - scalar(sum(memory @ end())) + time()",
+        "memory * scalar(sum(memory @ start())) + range()",
+        "max_over_time(max_over_time(memory[3m:1m])[2m:5m] offset 1m)",
+        r#"label_replace(topk(1, memory), "pod", "", "", "")"#,
     ] {
         let whole = ask(&scatter, query, 300, LARGE, SAMPLES_MAX).await.unwrap();
         assert!(matches!(&whole.value, Value::Matrix(series) if !series.is_empty()), "{query}");
@@ -76,6 +79,35 @@ async fn weeks_of_pod_churn_are_answered_in_slices() {
     // The answer has nearly 3,000 samples, and is held as a whole.
     let refused = ask(&scatter, "memory", 300, LARGE, 2000).await;
     assert!(matches!(refused, Err(Error::Limit { .. })), "{refused:?}");
+}
+
+/// Keeps the requests that pass.
+struct Watched(MemoryScatter, Mutex<Vec<Request>>);
+
+impl Scatter for Watched {
+    fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
+        self.1.lock().unwrap().push(Request::decode(&fragment.payload[..]).unwrap());
+        self.0.scatter(ctx, fragment)
+    }
+}
+
+/// Asks for 256 steps of 20 pods that live all the time. Also returns the requests.
+async fn ask_steady_pods(query: &str, samples_max: u64) -> (Result<Answer>, Vec<Request>) {
+    let steady = |number| Series { floats: (0..256).map(|at| (at * MINUTE_MS, 1.0, 0)).collect(), ..pod("up", number) };
+    let watched = Arc::new(Watched(MemoryScatter::new(&Vec::from_iter((0..20).map(steady)), 2), Mutex::default()));
+    let scatter: Arc<dyn Scatter> = watched.clone();
+    let answer = ask(&scatter, query, 255, LARGE, samples_max).await;
+    (answer, watched.1.lock().unwrap().clone())
+}
+
+#[tokio::test]
+async fn a_hopeless_query_is_refused_after_few_attempts() {
+    // The answer of the first is too large. Not one step of the second fits.
+    for (query, attempts) in [("up", 2), ("sum(max_over_time(up[250m:1m]))", 4)] {
+        let (refused, requests) = ask_steady_pods(query, 4000).await;
+        assert!(matches!(refused, Err(Error::Limit { .. })), "{query}: {refused:?}");
+        assert_eq!(requests.len(), attempts, "{query}");
+    }
 }
 
 /// Nodes of 0.3.0, which send each series that has histograms.
