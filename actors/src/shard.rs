@@ -58,5 +58,5 @@ pub(crate) use reply::EntryReply;
 pub use room::Room;
 pub(crate) use room::unit_of;
 pub use seal_policy::{SealCause, SealCounts};
-pub(crate) use seal_policy::{active_bytes_limit, series_bytes_limit};
+pub(crate) use seal_policy::{active_bytes_limit, crowded_bytes, series_bytes_limit};
 pub(crate) use strays::is_file_of;

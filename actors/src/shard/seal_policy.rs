@@ -17,10 +17,17 @@ const FACTS_BYTES_MAX: u64 = 64 << 20;
 const FACTS_PER_SERIES_MIN: u64 = 20;
 /// Min age of a head that is sealed to drop the series that have ended.
 const ENDED_SERIES_AGE: Duration = Duration::from_secs(5 * 60);
+/// The same for a head beyond [`crowded_bytes`].
+const CROWDED_AGE: Duration = Duration::from_secs(60);
 
-/// The bytes of series in a head, ended ones included, from which on its shard takes no new ones.
+/// The bytes of series in a head, ended ones included, from which on only small tenants get new ones.
 pub(crate) fn series_bytes_limit(series_bytes_max: u64) -> u64 {
     series_bytes_max + series_bytes_max / 6
+}
+
+/// The bytes of series in a head from which on ended ones take the room of small tenants.
+pub(crate) fn crowded_bytes(series_bytes_max: u64) -> u64 {
+    series_bytes_limit(series_bytes_max) + series_bytes_max / 4
 }
 
 /// The most bytes of active series that a shard allows for: its share, the reserve for small tenants, and errors of estimates.
@@ -149,7 +156,10 @@ impl SealPolicy {
         }
         // Active series in the reserve would fill the next head, too.
         let staying = head.active_bytes.clamp(self.series_bytes_max, active_bytes_limit(self.series_bytes_max));
-        if head.keeps_series && head.series_bytes >= series_bytes_limit(staying) && age >= ENDED_SERIES_AGE {
+        let has_many_ended = head.active_bytes > 0 && head.series_bytes >= series_bytes_limit(head.active_bytes);
+        let is_crowded = has_many_ended && head.series_bytes >= crowded_bytes(self.series_bytes_max);
+        let age_min = if is_crowded { CROWDED_AGE } else { ENDED_SERIES_AGE };
+        if head.keeps_series && head.series_bytes >= series_bytes_limit(staying) && age >= age_min {
             return Some(SealCause::Series);
         }
         (age >= self.head_age_max).then_some(SealCause::Age)
@@ -215,6 +225,17 @@ mod tests {
         for (series_mib, active_mib, expected) in [(15, 15, None), (15, 12, Some(Series)), (18, 15, Some(Series))] {
             let head = HeadSize { keeps_series: true, active_bytes: active_mib * MIB, ..head(series_mib * MIB, MIB) };
             assert_eq!(policy.decide(head, ENDED_SERIES_AGE, true), expected, "{head:?}");
+        }
+    }
+
+    #[test]
+    fn a_head_that_ended_series_crowd_is_sealed_early() {
+        let policy = policy(8 * MIB, 1, Duration::MAX);
+        for (series_mib, active_mib, expected) in
+            [(17, 12, Some(Series)), (16, 12, None), (17, 0, None), (22, 22, None)]
+        {
+            let head = HeadSize { keeps_series: true, active_bytes: active_mib * MIB, ..head(series_mib * MIB, MIB) };
+            assert_eq!(policy.decide(head, CROWDED_AGE, false), expected, "{head:?}");
         }
     }
 

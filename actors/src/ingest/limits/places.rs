@@ -9,7 +9,7 @@ use trine_store::model::tenant::owner_of;
 use trine_store::part::DefRef;
 use trine_store::tsdb::HeadStats;
 
-use crate::shard::{active_bytes_limit, series_bytes_limit};
+use crate::shard::{active_bytes_limit, crowded_bytes, series_bytes_limit};
 
 /// A series keeps its place for so many minutes after its latest sample.
 pub(super) const KEPT_MINUTES: u32 = 10;
@@ -151,11 +151,14 @@ impl Places {
 
     /// Forgets the series that have ended. Their places pay the loans back first.
     pub(super) fn prune(&mut self, head: &HeadStats, bytes_max: u64, minute: u32) {
+        // Ended series stay in the head until a seal. Floods would otherwise borrow again and again, up to the bound for all.
+        let may_repay = head.series_bytes < crowded_bytes(bytes_max);
         for tenant in self.tenants.values_mut() {
             tenant.series.retain(|_, place| place.minute + KEPT_MINUTES > minute);
             tenant.series.shrink_to(tenant.series.len() * 3 / 2);
             let weight: u64 = tenant.series.values().map(|place| u64::from(place.weight)).sum();
-            let repaid = bytes_of(tenant.weight - weight, self.bytes_per_weight).min(tenant.borrowed_bytes);
+            let freed = if may_repay { tenant.weight - weight } else { 0 };
+            let repaid = bytes_of(freed, self.bytes_per_weight).min(tenant.borrowed_bytes);
             tenant.weight = weight;
             tenant.borrowed_bytes -= repaid;
             self.lent_bytes = self.lent_bytes.saturating_sub(repaid);
@@ -280,6 +283,28 @@ mod tests {
         assert_eq!(shard.send("quiet", 0..200), 100, "the memory has a bound for all tenants");
         (shard.ended_bytes, shard.minute) = (0, HELD_MINUTES);
         assert_eq!(shard.send("a", 6000..6100), 100);
+    }
+
+    #[test]
+    fn a_small_tenant_loses_no_series_in_an_hour_of_floods_with_late_seals() {
+        for per_minute in [150, 200, 300, 2000] {
+            let (mut shard, mut full_minutes) = (Shard::default(), 0);
+            for minute in 0..60u64 {
+                shard.minute = minute as u32;
+                let (head, weight) = (shard.head(), shard.places.weight);
+                shard.places.prune(&head, BYTES_MAX, shard.minute);
+                shard.ended_bytes += weight - shard.places.weight;
+                full_minutes += u32::from(head.series_bytes >= series_bytes_limit(BYTES_MAX));
+                if full_minutes > 6 {
+                    (shard.ended_bytes, full_minutes) = (0, 0);
+                }
+                for flood in FLOODS {
+                    shard.send(flood, minute * per_minute..(minute + 1) * per_minute);
+                }
+                let admitted = shard.send("quiet", minute * 10..(minute + 1) * 10);
+                assert_eq!(admitted, 10, "{per_minute} {minute} {head:?} {:?}", shard.places.bytes_by_tenant());
+            }
+        }
     }
 
     #[test]
