@@ -1,8 +1,8 @@
 //! The byte budget of request bodies in flight. Decoders are refused at once; a body that arrives waits a moment for room.
 //!
 //! Tenants share it (ADR 0067). A request that must yield is refused at its next step, and its client repeats it.
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use trine_store::fair::{Claim, Limit, Pool, Verdict};
@@ -11,6 +11,9 @@ use crate::error::ApiError;
 
 /// Granularity of the budget.
 const UNIT_BYTES: usize = 1024;
+/// Requests make no claim while all together hold this part of the budget at most, so a small write takes no lock.
+/// The pool does not know their bytes.
+const UNCLAIMED_PART: usize = 8;
 /// Longest wait of a request for room. Most peaks are over by then, and clients need not repeat the request.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which a waiting request looks for room.
@@ -23,6 +26,8 @@ const RETRY_AFTER_S: u64 = 5;
 pub(crate) struct Budget {
     units: Pool,
     units_max: usize,
+    /// Units of all requests, with or without a claim.
+    used: Arc<AtomicUsize>,
     /// Requests whose tenant is not known yet share the empty name.
     tenant: Arc<str>,
 }
@@ -33,6 +38,8 @@ pub(crate) struct Held {
     budget: Budget,
     request: Arc<Holder>,
     own: usize,
+    /// The part of `own` that the claim holds.
+    claimed: usize,
     /// Units that the same request holds beside these.
     beside: usize,
 }
@@ -40,7 +47,7 @@ pub(crate) struct Held {
 /// One request in the budget.
 #[derive(Debug)]
 struct Holder {
-    claim: Claim,
+    claim: OnceLock<Claim>,
     /// Time for which the request has waited for room.
     waited_ms: AtomicU64,
 }
@@ -57,18 +64,18 @@ impl Budget {
     pub(crate) fn new(bytes_max: usize) -> Self {
         let units_max = units_of(bytes_max);
         let units = Pool::new(Limit { capacity: units_max as u64, reserve: units_max as u64 / 8 });
-        Self { units, units_max, tenant: Arc::default() }
+        Self { units, units_max, used: Arc::default(), tenant: Arc::default() }
     }
 
     /// The same budget for the requests of a tenant.
     pub(crate) fn for_tenant(&self, tenant: &Arc<str>) -> Self {
-        Self { units: self.units.clone(), units_max: self.units_max, tenant: tenant.clone() }
+        Self { units: self.units.clone(), units_max: self.units_max, used: self.used.clone(), tenant: tenant.clone() }
     }
 
     /// Takes `bytes` now or refuses: for a while, or for good when the whole budget would not do.
     pub(crate) fn take(&self, bytes: usize) -> Result<Held, ApiError> {
-        let request = Arc::new(Holder { claim: self.units.claim(&self.tenant), waited_ms: AtomicU64::new(0) });
-        let mut held = Held { budget: self.clone(), request, own: 0, beside: 0 };
+        let request = Arc::new(Holder { claim: OnceLock::new(), waited_ms: AtomicU64::new(0) });
+        let mut held = Held { budget: self.clone(), request, own: 0, claimed: 0, beside: 0 };
         held.grow(bytes)?;
         Ok(held)
     }
@@ -87,7 +94,7 @@ impl Budget {
 
     /// Bytes taken now.
     pub(crate) fn used_bytes(&self) -> usize {
-        self.units.total() as usize * UNIT_BYTES
+        self.used.load(Ordering::Relaxed) * UNIT_BYTES
     }
 }
 
@@ -96,24 +103,47 @@ impl Held {
         self.own + self.beside
     }
 
+    fn claim(&self) -> &Claim {
+        self.request.claim.get_or_init(|| self.budget.units.claim(&self.budget.tenant))
+    }
+
+    /// Takes `units` more if the request needs no claim for them.
+    fn try_unclaimed(&mut self, units: usize) -> bool {
+        let used_max = self.budget.units_max / UNCLAIMED_PART;
+        let add = |used: usize| (used + units <= used_max).then_some(used + units);
+        let is_taken = self.request.claim.get().is_none()
+            && self.budget.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        if is_taken {
+            self.own += units;
+        }
+        is_taken
+    }
+
     /// Nothing yet, for a part of the same request that ends earlier.
     pub(crate) fn beside(&self) -> Self {
-        Self { budget: self.budget.clone(), request: self.request.clone(), own: 0, beside: self.units() }
+        Self { budget: self.budget.clone(), request: self.request.clone(), own: 0, claimed: 0, beside: self.units() }
     }
 
     /// Returns the refusal once a smaller tenant needs the room.
     pub(crate) async fn yielded(&self) -> ApiError {
-        std::future::poll_fn(|context| self.request.claim.poll_yield(context)).await;
+        let Some(claim) = self.request.claim.get() else { return std::future::pending().await };
+        std::future::poll_fn(|context| claim.poll_yield(context)).await;
         busy()
     }
 
     /// Takes `bytes` more, for what a body decodes to.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), ApiError> {
-        if self.units() + units_of(bytes) > self.budget.units_max {
+        let units = units_of(bytes);
+        if self.units() + units > self.budget.units_max {
             return Err(self.budget.too_large());
         }
-        self.request.claim.take(units_of(bytes) as u64).map_err(|_| busy())?;
-        self.own += units_of(bytes);
+        if units == 0 || self.try_unclaimed(units) {
+            return Ok(());
+        }
+        self.claim().take((self.own - self.claimed + units) as u64).map_err(|_| busy())?;
+        self.budget.used.fetch_add(units, Ordering::Relaxed);
+        self.own += units;
+        self.claimed = self.own;
         Ok(())
     }
 
@@ -133,12 +163,16 @@ impl Held {
     async fn grow_soon(&mut self, bytes: usize, spare: usize) -> Result<(), ApiError> {
         let wanted = self.units() + units_of(bytes);
         let Some(left) = self.budget.units_max.checked_sub(wanted) else { return Err(self.budget.too_large()) };
+        if self.try_unclaimed(units_of(bytes)) {
+            return Ok(());
+        }
+        let missing = (self.own - self.claimed + units_of(bytes)) as u64;
         let limit = Limit { capacity: (self.budget.units_max - spare.min(left)) as u64, reserve: 0 };
         loop {
-            if self.request.claim.must_yield() {
+            if self.claim().must_yield() {
                 return Err(busy());
             }
-            if limit.judge(self.request.claim.standing(), units_of(bytes) as u64) != Verdict::OverShare {
+            if limit.judge(self.claim().standing(), missing) != Verdict::OverShare {
                 match self.grow(bytes) {
                     Err(ApiError::Busy { .. }) => {}
                     done => return done,
@@ -159,7 +193,10 @@ impl Held {
 impl Drop for Held {
     fn drop(&mut self) {
         if self.own > 0 {
-            self.request.claim.give(self.own as u64);
+            self.budget.used.fetch_sub(self.own, Ordering::Relaxed);
+        }
+        if self.claimed > 0 {
+            self.claim().give(self.claimed as u64);
         }
     }
 }
@@ -174,7 +211,7 @@ mod tests {
         let (first, mut second) = (budget.take(8 * UNIT_BYTES).unwrap(), budget.take(0).unwrap());
         assert!(matches!(second.decode(4 * UNIT_BYTES).await, Err(ApiError::Busy { .. })));
         let large = Budget::new(80 * UNIT_BYTES);
-        let (_other, mut held) = (large.take(UNIT_BYTES).unwrap(), large.take(79 * UNIT_BYTES).unwrap());
+        let (mut held, _other) = (large.take(79 * UNIT_BYTES).unwrap(), large.take(UNIT_BYTES).unwrap());
         assert!(matches!(held.decode(UNIT_BYTES).await, Err(ApiError::TooLarge(_))));
         // Each request waits once.
         let mut second = budget.take(0).unwrap();
@@ -197,6 +234,19 @@ mod tests {
         drop((first, second));
         // A request that is alone may have everything.
         budget.take(0).unwrap().arrive(100 * UNIT_BYTES).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_request_makes_a_claim_only_once_the_budget_fills() {
+        let budget = Budget::new(80 * UNIT_BYTES);
+        let uses = || (budget.used_bytes() / UNIT_BYTES, budget.units.total());
+        let mut held = budget.take(2 * UNIT_BYTES).unwrap();
+        held.arrive(8 * UNIT_BYTES).await.unwrap();
+        assert!(held.request.claim.get().is_none() && uses() == (10, 0), "{held:?}");
+        held.grow(1).unwrap();
+        assert_eq!(uses(), (11, 11));
+        drop(held);
+        assert_eq!(uses(), (0, 0));
     }
 
     #[test]
