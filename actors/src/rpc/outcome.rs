@@ -70,7 +70,7 @@ pub(crate) fn from_proto(result: proto::PartResult) -> Result<PartOutcome, Submi
         Some(R::NotLeader(n)) => {
             Err(SubmitError::NotLeader { leader_node: (n.leader_node != 0).then_some(n.leader_node) })
         }
-        Some(R::Busy(_)) => Err(SubmitError::Busy { what: "the shard's leader" }),
+        Some(R::Busy(pool)) => Err(SubmitError::busy_leader(&pool)),
         Some(R::DiskFull(reason)) => Err(SubmitError::DiskFull { reason }),
         Some(R::Invalid(reason)) => Err(SubmitError::Invalid { reason }),
         Some(R::Unknown(reason)) => Err(SubmitError::Unknown { reason }),

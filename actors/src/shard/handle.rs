@@ -42,6 +42,18 @@ pub enum SubmitError {
     Unknown { reason: String },
 }
 
+impl SubmitError {
+    const PARTS: &str = "the pool of writes in flight";
+    const HEADS: &str = "the pool of unsealed data";
+    const QUEUE: &str = "the queue of a shard";
+
+    /// The refusal of a leader on another node, which names its pool.
+    pub(crate) fn busy_leader(pool: &str) -> Self {
+        let known = [Self::PARTS, Self::HEADS, Self::QUEUE].into_iter().find(|known| *known == pool);
+        Self::Busy { what: known.unwrap_or("a pool of the shard's leader") }
+    }
+}
+
 /// Work that waits for the proposer.
 #[derive(Debug)]
 pub(super) enum Work {
@@ -118,7 +130,7 @@ impl ShardHandle {
         let held = self.room_for(&part)?;
         let (done, outcome) = oneshot::channel();
         let work = Work::Part { part, done, _held: held };
-        self.work.try_send(work).map_err(|_| SubmitError::Busy { what: "queue of the shard" })?;
+        self.work.try_send(work).map_err(|_| SubmitError::Busy { what: SubmitError::QUEUE })?;
         let outcome = outcome.await.map_err(|_| stopped())??;
         self.observed.marks.released().await;
         Ok(outcome)
@@ -132,13 +144,13 @@ impl ShardHandle {
             Some(permit) => PartRoom::Share { _permit: permit },
             None => {
                 let claim = reserves.try_inflight(tenant(), part.len());
-                PartRoom::Reserve { _claim: claim.ok_or(SubmitError::Busy { what: "writes in flight" })? }
+                PartRoom::Reserve { _claim: claim.ok_or(SubmitError::Busy { what: SubmitError::PARTS })? }
             }
         };
         if self.budget.heads_have_room() {
             reserves.release_heads();
         } else if !reserves.try_heads(tenant(), part.len()) {
-            return Err(SubmitError::Busy { what: "memory for unsealed data" });
+            return Err(SubmitError::Busy { what: SubmitError::HEADS });
         }
         Ok(room)
     }

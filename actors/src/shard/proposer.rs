@@ -363,7 +363,7 @@ fn fail(carried: Carried, error: ProposeError) {
     let error = match error {
         ProposeError::NotLeader { leader } => SubmitError::NotLeader { leader_node: leader.map(|(_, node)| node.0) },
         ProposeError::Unknown { .. } => SubmitError::Unknown { reason: "the leader has changed".into() },
-        ProposeError::Busy => SubmitError::Busy { what: "queue of the raft group" },
+        ProposeError::Busy => SubmitError::Busy { what: "the queue of a raft group" },
         ProposeError::Stopped => SubmitError::Unknown { reason: "the raft group stopped".into() },
         ProposeError::Fatal(reason) => SubmitError::Unknown { reason },
     };
