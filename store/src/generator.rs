@@ -111,6 +111,12 @@ impl Status {
     }
 }
 
+/// The bound of [`Status::bytes`] over `shards` and the sums, with all reserves. The sizes are the `bytes_max` of their commands.
+pub fn bytes_limit(shards: u64, shard_bytes: u64, sums_bytes: u64) -> u64 {
+    let clock = Clock { bytes_max: shard_bytes, ..Clock::default() };
+    shards * Usage::bytes_limit(&clock) + sharing::bytes_with_totals(sums::pool(sums_bytes))
+}
+
 fn is_next(now_ms: i64, last_ms: i64, interval_ms: i64) -> bool {
     now_ms / interval_ms > last_ms / interval_ms || now_ms < last_ms - SET_BACK_MS
 }
@@ -235,7 +241,9 @@ impl Generator {
             return Ok(());
         };
         let (before, is_fair) = (self.usage, self.sums.is_fair);
-        if !self.tenants.contains_key(name) && self.usage.has_room_for_tenant(&self.clock, is_fair) {
+        if !self.tenants.contains_key(name)
+            && self.usage.has_room_for_tenant(&self.clock, settings, self.tenants.len(), is_fair)
+        {
             let tenant = Tenant::new(Plan::shared(&mut self.last_plan, settings), self.floor_s, is_fair);
             self.usage = self.usage.plus(tenant.usage());
             self.tenants.insert(name.clone(), tenant);

@@ -4,6 +4,7 @@ use trine_store::shard::ShardView;
 
 use super::services::Services;
 use crate::context::NodeContext;
+use crate::ingest::generator;
 use crate::rpc::proto::{MemoryShare, StatusReply};
 use crate::shard::ShardHandle;
 
@@ -27,7 +28,11 @@ impl Services {
             ("scraping", self.scraper.memory_bytes(), Some(shares.scrape)),
             ("discovery", kubernetes_bytes(), None),
             ("rules", budget.rules.total(), Some(shares.rules)),
-            ("span_metrics", sum(&|handle| handle.observed().generator.load().bytes), Some(shares.generator / 4 * 5)),
+            (
+                "span_metrics",
+                sum(&|handle| handle.observed().generator.load().bytes),
+                Some(generator::bytes_limit(context)),
+            ),
             ("block_lists", sum(&|handle| footer_bytes(&handle.view())), None),
         ];
         let share =

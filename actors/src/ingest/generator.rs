@@ -45,6 +45,16 @@ const SUMS_DELAY_MS: i64 = 2_000;
 /// Least memory of a shard's generator.
 const SHARD_BYTES_MIN: u64 = 512 << 10;
 
+fn shard_bytes(context: &NodeContext, shards_count: u64) -> u64 {
+    (context.budget.shares.generator / shards_count.max(1)).max(SHARD_BYTES_MIN)
+}
+
+/// The most bytes that all tenants together have in the replicas of this node, if their leaders have its budget.
+pub(crate) fn bytes_limit(context: &NodeContext) -> u64 {
+    let each = shard_bytes(context, context.meta().shards.len() as u64);
+    trine_store::generator::bytes_limit(context.handles().len() as u64, each, ship::sums_bytes(context))
+}
+
 /// The latest entries that this node has proposed to a shard.
 #[derive(Clone, Copy, Debug)]
 struct Steered {
@@ -167,7 +177,7 @@ impl Generators {
         let mut commands = if is_behind { Vec::new() } else { wanted.changes(&status.settings) };
         if wanted.is_on() || is_behind || status.bytes > 0 {
             let shards_count = meta.shards.len().max(1) as u64;
-            let bytes_max = (self.context.budget.shares.generator / shards_count).max(SHARD_BYTES_MIN);
+            let bytes_max = shard_bytes(&self.context, shards_count);
             // From level 3 on, all shards count for the same series.
             let shards_count = if meta.level >= Level::THIRD { 1 } else { shards_count };
             commands.push(Command::Clock(Clock { now_ms: now_ms(&self.context), bytes_max, shards_count }));

@@ -297,6 +297,12 @@ impl SeriesTable {
         self.sum_cost(settings);
     }
 
+    /// Memory of a table that has only overflow rows.
+    pub(super) fn totals_bytes(settings: &Settings) -> u64 {
+        let families = Family::ALL.into_iter().filter(|family| family.metrics(settings).next().is_some());
+        families.map(|family| family.cost(settings, OVERFLOW_KEY).bytes).sum()
+    }
+
     pub(super) fn staying_bytes(&self) -> u64 {
         self.cost.bytes - self.ending_bytes
     }

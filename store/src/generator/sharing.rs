@@ -33,10 +33,22 @@ pub(super) fn ceiling(limit: Limit, uses: impl Iterator<Item = u64>) -> u64 {
 
 /// Whether the largest tenants must yield. A smaller excess stays, because yielding visits all tenants.
 pub(super) fn is_pressed(limit: Limit, total: u64) -> bool {
-    total > limit.capacity + limit.reserve / 4
+    total > pressed_bytes(limit)
 }
 
-/// Whether one more tenant gets its totals. They have a second reserve, which no set of labels can borrow.
-pub(super) fn has_room_for_tenant(limit: Limit, total: u64) -> bool {
-    total < limit.capacity + 2 * limit.reserve
+/// The most that a pool keeps after an entry, if all of it can yield.
+pub(super) fn pressed_bytes(limit: Limit) -> u64 {
+    limit.capacity + limit.reserve / 4
+}
+
+/// The size of a pool of rows. Totals have a second reserve, which no set of labels can borrow.
+pub(super) fn bytes_with_totals(limit: Limit) -> u64 {
+    limit.capacity + 2 * limit.reserve
+}
+
+/// Whether one more tenant gets its totals.
+///
+/// Overflow rows are never refused, so each of the `tenants` may still come to need `totals_bytes`.
+pub(super) fn has_room_for_tenant(limit: Limit, total: u64, tenants: usize, totals_bytes: u64) -> bool {
+    total.max(tenants as u64 * totals_bytes) + totals_bytes <= bytes_with_totals(limit)
 }

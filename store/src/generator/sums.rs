@@ -23,7 +23,7 @@ const SUMS_BYTES_MAX: u64 = 32 << 20;
 const TENANT_BYTES: u64 = 512;
 
 /// The pool of the sums from level 4 on.
-fn pool(bytes_max: u64) -> Limit {
+pub(super) fn pool(bytes_max: u64) -> Limit {
     let capacity = (bytes_max.min(SUMS_BYTES_MAX) / 8 * 9).min(SUMS_BYTES_MAX);
     Limit { capacity, reserve: capacity / 4 }
 }
@@ -148,12 +148,19 @@ impl Sums {
             let Some(settings) = settings_for(all, tenant).filter(|of| family.metrics(of).next().is_some()) else {
                 continue;
             };
-            let has_room = if self.is_fair {
-                sharing::has_room_for_tenant(limit, bytes)
-            } else {
-                bytes + TENANT_BYTES <= bytes_max
+            let has_room = |tenants: usize| {
+                if self.is_fair {
+                    sharing::has_room_for_tenant(
+                        limit,
+                        bytes,
+                        tenants,
+                        TENANT_BYTES + SeriesTable::totals_bytes(settings),
+                    )
+                } else {
+                    bytes + TENANT_BYTES <= bytes_max
+                }
             };
-            if !self.tenants.contains_key(tenant) && has_room {
+            if !self.tenants.contains_key(tenant) && has_room(self.tenants.len()) {
                 self.tenants.insert(tenant.into(), (settings.clone(), SeriesTable::default()));
                 bytes += TENANT_BYTES;
             }

@@ -76,6 +76,12 @@ impl Usage {
             .map(|capacity| Limit { capacity, reserve: capacity / 6 })
     }
 
+    /// The most bytes of all tenants in a shard, with a shipment of all rows.
+    pub(super) fn bytes_limit(clock: &Clock) -> u64 {
+        let [ids, series, edges] = Self::pools(clock);
+        sharing::pressed_bytes(ids) + sharing::bytes_with_totals(series) / 4 * 5 + sharing::pressed_bytes(edges)
+    }
+
     /// In the order of [`Self::pools`].
     fn by_pool(self) -> [u64; 3] {
         [self.ids_bytes, self.series_bytes, self.edges_bytes]
@@ -100,10 +106,11 @@ impl Usage {
         (ceilings != [u64::MAX; 3]).then_some(Self { ids_bytes, series_bytes, edges_bytes, series_count: 0 })
     }
 
-    pub(super) fn has_room_for_tenant(self, clock: &Clock, is_fair: bool) -> bool {
+    pub(super) fn has_room_for_tenant(self, clock: &Clock, settings: &Settings, tenants: usize, is_fair: bool) -> bool {
         if is_fair {
             let [_, series, _] = Self::pools(clock);
-            return sharing::has_room_for_tenant(series, self.series_bytes);
+            let totals_bytes = FAIR_TENANT_BYTES + SeriesTable::totals_bytes(settings);
+            return sharing::has_room_for_tenant(series, self.series_bytes, tenants, totals_bytes);
         }
         self.series_bytes + TENANT_BYTES <= Self::shares(clock).series_bytes
     }

@@ -22,7 +22,7 @@ const SUMS_SLOT: Slot = Slot(0);
 const ATTEMPTS: u32 = 4;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-fn sums_bytes(context: &NodeContext) -> u64 {
+pub(super) fn sums_bytes(context: &NodeContext) -> u64 {
     context.budget.shares.generator / 4
 }
 

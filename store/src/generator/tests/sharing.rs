@@ -51,6 +51,23 @@ fn a_thousand_tenants_have_their_totals() {
 }
 
 #[test]
+fn too_many_tenants_stay_within_the_bound_and_those_with_room_have_their_totals() {
+    const BYTES: u64 = 256 << 10;
+    let mut shard = shard_at(Level::FOURTH, BYTES);
+    let spans = operations(0..10, 10);
+    // The graph comes later, so each tenant needs one more overflow row in a full pool.
+    for spans in [&spans[..], &[span("shop", CLIENT, 20, 0), span("cart", SERVER, 21, 20)][..]] {
+        (0..400).for_each(|tenant| shard.send_as(&format!("team-{tenant}"), spans));
+    }
+    assert!(shard.status().bytes <= bytes_limit(1, BYTES, 0), "{}", shard.status().bytes);
+    shard.add_up(2 * BYTES);
+    let (status, totals) = (shard.status(), shard.totals());
+    assert!(status.bytes <= bytes_limit(1, BYTES, 2 * BYTES), "{}", status.bytes);
+    assert!(totals.len() > 150 && totals == vec![13.0; totals.len()], "twelve calls and a request: {totals:?}");
+    assert_eq!(status.counts.no_memory, 12 * (400 - totals.len() as u64));
+}
+
+#[test]
 fn a_tidy_tenant_has_all_its_operations_beside_floods_from_level_4_on() {
     for (level, floods, expected) in [(Level::THIRD, 12usize, 0), (Level::FOURTH, 6, 40), (Level::FOURTH, 12, 40)] {
         let mut shard = shard_at(level, 1 << 20);
