@@ -352,7 +352,7 @@ fn message_seeds() -> Vec<Vec<u8>> {
     };
     let done = proto::ShardDone { shard: 1, position: 2, ..proto::ShardDone::default() };
     let done = proto::FragmentReply { item: Some(proto::fragment_reply::Item::Done(done)) };
-    let error = proto::QueryError { kind: 11, message: "5".to_owned(), hopeless: false };
+    let error = proto::QueryError { kind: 11, message: "5".to_owned(), hopeless: false, is_about_samples: true };
     let error = proto::FragmentReply { item: Some(proto::fragment_reply::Item::Error(error)) };
     let join = proto::JoinRequest { cluster: "c".to_owned(), node: Some(node(7).into()) };
     vec![

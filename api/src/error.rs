@@ -146,7 +146,7 @@ impl From<trine_query::Error> for ApiError {
             Q::Parse { message } => Self::BadRequest(message),
             Q::Execution { message } => Self::Execution(message),
             Q::Unsupported { .. } => Self::Execution(error.to_string()),
-            Q::Limit { message } => Self::Limit(message),
+            Q::Limit { .. } | Q::TooManySamples => Self::Limit(error.to_string()),
             Q::Memory(exceeded @ (Exceeded::Query { .. } | Exceeded::Tenant { .. })) => Self::QueryMemory(exceeded),
             Q::Memory(Exceeded::Node { .. }) => Self::Overloaded { reason: error.to_string() },
             Q::Overloaded { reason } => Self::Overloaded { reason },
@@ -311,7 +311,7 @@ impl ApiError {
     fn full_text(&self, family: Family) -> String {
         match self {
             Self::QueryMemory(Exceeded::Query { .. }) if family == Family::Prometheus => {
-                "query processing would load too many samples into memory in query execution".to_owned()
+                trine_query::Error::TooManySamples.to_string()
             }
             Self::NoTenant if family == Family::Ruler => "no valid org id found".to_owned(),
             Self::BadTenant(reason) if family == Family::Ruler => format!("no valid org id found: {reason}"),

@@ -23,6 +23,9 @@ pub enum Error {
     /// A bound on the query's cost was reached.
     #[error("{message}")]
     Limit { message: String },
+    /// A PromQL query holds more samples at a time than it may. The words are Prometheus'.
+    #[error("query processing would load too many samples into memory in query execution")]
+    TooManySamples,
     #[error("query timed out")]
     Timeout,
     #[error("query was canceled")]
@@ -57,7 +60,8 @@ impl Error {
             | Self::Parse { .. }
             | Self::Execution { .. }
             | Self::Unsupported { .. }
-            | Self::Limit { .. } => false,
+            | Self::Limit { .. }
+            | Self::TooManySamples => false,
         }
     }
 }

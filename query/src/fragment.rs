@@ -53,7 +53,7 @@ pub struct FragmentLimits {
     pub helpers: Helpers,
     /// Where answers over sealed data are kept, if they are.
     pub segments: Option<SegmentCache>,
-    /// A PromQL fragment that reads more samples than this fails with [`crate::Error::Limit`].
+    /// A PromQL fragment that reads more samples than this fails with [`crate::Error::TooManySamples`].
     pub read_samples_max: u64,
     /// Unix time of the node. A search does not trust the end of a span that lies far beyond it.
     pub now_ns: i64,

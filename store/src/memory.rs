@@ -5,8 +5,8 @@
 mod lease;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock};
-use std::task::{Context, Poll};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::task::{Context, Poll, Waker};
 
 use self::lease::Lease;
 use crate::fair::{Limit, Pool, Report};
@@ -46,6 +46,9 @@ struct Query {
     is_of_tenant: bool,
     lease: Option<Lease>,
     peak: AtomicU64,
+    /// `waiting` is woken once the account holds less than this.
+    awaited: AtomicU64,
+    waiting: Mutex<Vec<Waker>>,
 }
 
 impl Drop for Query {
@@ -157,6 +160,8 @@ impl QueryMemory {
             is_of_tenant,
             lease,
             peak: AtomicU64::new(0),
+            awaited: AtomicU64::new(0),
+            waiting: Mutex::default(),
         }))
     }
 
@@ -244,6 +249,20 @@ impl Account {
         self.0.lease.as_ref().map_or(Poll::Pending, |lease| lease.claim.poll_yield(context))
     }
 
+    /// Is ready once the query holds less than `bytes`. For `std::future::poll_fn`.
+    pub fn poll_below(&self, bytes: u64, context: &mut Context<'_>) -> Poll<()> {
+        let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        self.0.awaited.fetch_max(bytes, Ordering::Relaxed);
+        // This is a write, so that a later `shrink` sees `awaited`.
+        if self.0.held.fetch_add(0, Ordering::AcqRel) < bytes {
+            return Poll::Ready(());
+        }
+        if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
+            waiting.push(context.waker().clone());
+        }
+        Poll::Pending
+    }
+
     /// Returns the error for a query that yields, and counts it for the tenant.
     pub fn refusal(&self) -> Exceeded {
         if let Some(lease) = &self.0.lease {
@@ -300,6 +319,13 @@ impl Account {
         let held = self.0.held.fetch_sub(bytes, Ordering::AcqRel) - bytes;
         if let Some(lease) = &self.0.lease {
             lease.trim(held);
+        }
+        if held < self.0.awaited.load(Ordering::Relaxed) {
+            let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            self.0.awaited.store(0, Ordering::Relaxed);
+            let woken = std::mem::take(&mut *waiting);
+            drop(waiting);
+            woken.into_iter().for_each(Waker::wake);
         }
     }
 }
@@ -387,6 +413,25 @@ impl Drop for Charge {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_release_below_the_awaited_bytes_wakes() {
+        struct Wakes(AtomicU64);
+        impl std::task::Wake for Wakes {
+            fn wake(self: Arc<Self>) {
+                self.0.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        let (account, wakes) = (Account::unbounded(), Arc::new(Wakes(AtomicU64::new(0))));
+        let waker = Waker::from(wakes.clone());
+        let charges = [10; 3].map(|bytes| account.charge(bytes).unwrap());
+        assert!(account.poll_below(15, &mut Context::from_waker(&waker)).is_pending());
+        for (charge, count) in charges.into_iter().zip([0, 1, 1]) {
+            drop(charge);
+            assert_eq!(wakes.0.load(Ordering::Relaxed), count);
+        }
+        assert!(account.poll_below(15, &mut Context::from_waker(&waker)).is_ready());
+    }
 
     #[test]
     fn a_query_and_the_node_have_bounds() {

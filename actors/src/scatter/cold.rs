@@ -6,6 +6,7 @@ use std::sync::Arc;
 use trine_query::cold::with_reader;
 use trine_query::completeness::Fetched;
 use trine_query::fragment::{FragmentLimits, Language, Sink};
+use trine_query::promql::fragment::bucket_bytes;
 use trine_query::slots::Turn;
 use trine_query::{Result, run_fragment};
 use trine_store::model::Signal;
@@ -61,7 +62,11 @@ pub(super) fn run(
     }
     // A failed thread cancels the others, which must not end the second try.
     let limits = &FragmentLimits { stop: limits.stop.child(), ..limits.clone() };
-    let reader = QueryReader::new(tenant.clone(), limits.stop.clone(), bytes_max, turn);
+    let used_bytes = match fragment.language {
+        Language::PromQl => bucket_bytes(&fragment.payload),
+        Language::LogQl | Language::TraceQl => 0,
+    };
+    let reader = QueryReader::new(tenant.clone(), limits.stop.clone(), bytes_max, used_bytes, turn);
     let mut held = Vec::new();
     let mut bytes = 0;
     let ran = with_reader(Some(reader.clone()), || {

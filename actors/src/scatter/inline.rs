@@ -79,7 +79,7 @@ fn attempt((fragment, tenant, views, limits): &Work, samples_max: u64) -> Option
         frames.push(frame);
         Ok(())
     });
-    (!matches!(ran, Err(Error::Limit { .. }))).then_some((ran, frames))
+    (!matches!(ran, Err(Error::TooManySamples))).then_some((ran, frames))
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ impl Reply {
                 })
             }
             Ok(Self::Damage { hopeless, reason }) => {
-                I::Error(proto::QueryError { kind: DAMAGE, message: reason, hopeless })
+                I::Error(proto::QueryError { kind: DAMAGE, message: reason, hopeless, is_about_samples: false })
             }
             Ok(Self::NotLeader { shard, leader }) => {
                 let not_leader = Some(proto::NotLeader { leader_node: leader.unwrap_or(0) });
@@ -113,7 +113,7 @@ fn error_to_proto(error: &Error) -> proto::QueryError {
         Error::Parse { .. } => 1,
         Error::Execution { .. } => 2,
         Error::Unsupported { .. } => 3,
-        Error::Limit { .. } => 4,
+        Error::Limit { .. } | Error::TooManySamples => 4,
         Error::Timeout => 5,
         Error::Canceled => 6,
         Error::ShardMissing(_) | Error::NoShard { .. } => 7,
@@ -130,7 +130,7 @@ fn error_to_proto(error: &Error) -> proto::QueryError {
         Error::Unsupported { what } => what.clone(),
         other => other.to_string(),
     };
-    proto::QueryError { kind, message, hopeless: false }
+    proto::QueryError { kind, message, hopeless: false, is_about_samples: matches!(error, Error::TooManySamples) }
 }
 
 fn error_from_proto(error: proto::QueryError) -> Error {
@@ -138,6 +138,7 @@ fn error_from_proto(error: proto::QueryError) -> Error {
     match error.kind {
         1 => Error::Parse { message },
         3 => Error::Unsupported { what: message },
+        4 if error.is_about_samples => Error::TooManySamples,
         4 => Error::Limit { message },
         5 => Error::Timeout,
         6 => Error::Canceled,

@@ -88,7 +88,9 @@ async fn find(
     call.note(Language::PromQl, &selector_text(&sets[0]));
     let found = promql::records(&call.scatter(), ctx, &sets, range, kinds, SAMPLES_MAX).await;
     found.map_err(|error| match error {
-        trine_query::Error::Limit { .. } => ApiError::BadRequest(format!("exceeded sample limit ({SAMPLES_MAX})")),
+        trine_query::Error::Limit { .. } | trine_query::Error::TooManySamples => {
+            ApiError::BadRequest(format!("exceeded sample limit ({SAMPLES_MAX})"))
+        }
         other => other.into(),
     })
 }

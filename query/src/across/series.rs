@@ -37,7 +37,11 @@ impl Inner {
         let window_ms = promql::shortest_window_ms(&filter.query, lookback_ms)?;
         for (start_ms, end_ms, step_ms) in pieces(self.range_ns, window_ms.unwrap_or(STEP_MS))? {
             let query = RangeQuery { query: filter.query.clone(), start_ms, end_ms, step_ms, lookback_ms, limit: 0 };
-            let answer = promql::range_within(&self.scatter, &self.ctx, &query, self.limits.samples_max).await?;
+            let answer = match promql::range_within(&self.scatter, &self.ctx, &query, self.limits.samples_max).await {
+                // The caller adds the filter's name to a message.
+                Err(error @ Error::TooManySamples) => return Err(Error::Limit { message: error.to_string() }),
+                answer => answer?,
+            };
             let (count, max) = (answer.stats.series, self.limits.series_max);
             if (1..count).contains(&max) {
                 return Err(Error::Limit {

@@ -44,8 +44,8 @@ pub(super) async fn of_subject(ask: &Asker<'_>, terms: &[Term]) -> Result<Vec<La
             continue;
         }
         let table = match probe(ask, term, false).await {
-            Err(Error::Limit { message }) => {
-                ask.leave_unfinished(Probe::Breakdown, &message);
+            Err(error @ (Error::Limit { .. } | Error::TooManySamples)) => {
+                ask.leave_unfinished(Probe::Breakdown, &error.to_string());
                 continue;
             }
             table => table?,

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use trine_store::model::Labels;
 
-use self::slices::SeenSeries;
+use self::slices::{SeenSeries, holds_too_much};
 use super::annotations::Annotations;
 use super::ast::{Expr, ValueType};
 use super::counts::StepCounts;
@@ -14,7 +14,6 @@ use super::eval::{self, Counts, Evaluator, Series, Val, drop_names};
 use super::fetch::{self, RawSeries, Replies};
 use super::functions::is_absent;
 use super::functions::native::Note;
-use super::local::{holds_too_much, too_many_samples};
 use super::plan::{self, Grid, InfoPlan, Plan, SelectPlan};
 use super::value::{Answer, MatrixSeries, Stats, Value, VectorSample};
 use super::{SAMPLES_MAX, labels, parser};
@@ -58,7 +57,7 @@ pub async fn instant(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, query: &Ins
     instant_within(scatter, ctx, query, SAMPLES_MAX).await
 }
 
-/// As [`instant`] with another bound. Errors: [`Error::Limit`] for a query that needs more.
+/// As [`instant`] with another bound. Errors: [`Error::TooManySamples`] for a query that needs more.
 pub async fn instant_within(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
@@ -79,7 +78,7 @@ pub async fn range(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, query: &Range
     range_within(scatter, ctx, query, SAMPLES_MAX).await
 }
 
-/// As [`range`] with another bound. Errors: [`Error::Limit`] for a query that needs more.
+/// As [`range`] with another bound. Errors: [`Error::TooManySamples`] for a query that needs more.
 pub async fn range_within(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
@@ -113,11 +112,11 @@ async fn run(
     let plan = plan::plan_with(expr, &request, &|matchers| scatter.splits_series(matchers), scatter.has_filters())?;
     let samples_max = request.samples_max;
     if plan.grid.count as u64 > samples_max {
-        return Err(too_many_samples());
+        return Err(Error::TooManySamples);
     }
     let planning = started.elapsed();
     let (grid, may_slice) = (plan.grid, slices::are_possible(&plan, scatter.has_filters()));
-    let query = Query { scatter, ctx, text, expr, request, held_before: ctx.memory.held_bytes() };
+    let query = Query { scatter, ctx, text, expr, request, held_before: ctx.memory.held_bytes(), bucket_bytes: 0 };
     let evaluated = evaluate(&query, plan, samples_max, Annotations::default(), None).await;
     let mut outcome = match evaluated {
         Err(error) if may_slice && holds_too_much(&error) => Box::pin(slices::run(&query, grid, error)).await?,
@@ -137,6 +136,8 @@ struct Query<'a> {
     request: plan::Request,
     /// Bytes that the caller holds of the query's account.
     held_before: u64,
+    /// The most that earlier slices have read from the bucket on one node.
+    bucket_bytes: u64,
 }
 
 /// The result of a plan, before it is cut and its annotations are worded.
@@ -170,11 +171,11 @@ async fn evaluate(
     annotations: Annotations,
     seen: Option<&mut SeenSeries>,
 ) -> Result<Outcome> {
-    let Query { scatter, ctx, text, request, .. } = *query;
+    let Query { scatter, ctx, text, request, bucket_bytes, .. } = *query;
     let is_range = request.step_ms != 0;
     #[expect(clippy::disallowed_methods, reason = "the phases of a query are timed for its statistics")]
     let planned = Instant::now();
-    let replies = fetch::fetch(scatter, ctx, &plan.selects, samples_max).await?;
+    let replies = fetch::fetch(scatter, ctx, &plan.selects, samples_max, bucket_bytes).await?;
     if let Some(seen) = seen {
         seen.add(&plan.selects, &replies)?;
     }
@@ -195,7 +196,7 @@ async fn evaluate(
         let Some(select) = asked else { continue };
         #[expect(clippy::disallowed_methods, reason = "the phases of a query are timed for its statistics")]
         let began = Instant::now();
-        let replies = fetch::fetch(scatter, ctx, &[select], evaluation.evaluator.left).await?;
+        let replies = fetch::fetch(scatter, ctx, &[select], evaluation.evaluator.left, bucket_bytes).await?;
         fetching += began.elapsed();
         evaluation.take(replies)?;
     }

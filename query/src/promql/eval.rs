@@ -22,7 +22,6 @@ use super::functions::native::Column;
 use super::functions::{ABSENT, is_absent};
 use super::histogram::{Histogram, HistogramColumn};
 use super::labels;
-use super::local::too_many_samples;
 use super::plan::{Grid, Node, SelectPlan};
 use crate::error::{Error, Result};
 use crate::memory::{Charge, labels_bytes};
@@ -224,7 +223,7 @@ impl Evaluator {
 
     /// Counts values that are held until the node is evaluated.
     fn charge(&mut self, values: u64) -> Result<()> {
-        self.left = self.left.checked_sub(values).ok_or_else(too_many_samples)?;
+        self.left = self.left.checked_sub(values).ok_or(Error::TooManySamples)?;
         self.least_left = self.least_left.min(self.left);
         Ok(())
     }

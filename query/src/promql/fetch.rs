@@ -15,7 +15,6 @@ use super::fragment::{self, Frame, Request, SamplesMessage, StepCountsMessage, S
 use super::functions::native::{Column, Note, Samples};
 use super::functions::{ABSENT, is_absent};
 use super::histogram::{Histogram, HistogramColumn};
-use super::local::too_many_samples;
 use super::plan::{SelectKind, SelectPlan};
 use super::subtotals::{ByStep, Subtotal, Subtotals};
 use super::value::Stats;
@@ -104,6 +103,7 @@ pub(super) async fn fetch(
     ctx: &QueryContext,
     selects: &[SelectPlan],
     samples_max: u64,
+    bucket_bytes: u64,
 ) -> Result<Replies> {
     let (messages, places) = distinct(selects);
     let mut firsts: Vec<SelectPlan> = Vec::with_capacity(messages.len());
@@ -121,6 +121,7 @@ pub(super) async fn fetch(
             version: fragment::VERSION,
             selects: messages,
             samples_max,
+            bucket_bytes,
             no_cache: ctx.no_cache,
             count_steps: ctx.count_steps,
             ..Request::default()
@@ -305,7 +306,7 @@ impl<'a> Gather<'a> {
     }
 
     fn charge(&mut self, values: u64) -> Result<()> {
-        self.left = self.left.checked_sub(values).ok_or_else(too_many_samples)?;
+        self.left = self.left.checked_sub(values).ok_or(Error::TooManySamples)?;
         Ok(())
     }
 

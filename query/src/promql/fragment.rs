@@ -39,6 +39,9 @@ pub struct Request {
     /// Count the samples of each step of what is evaluated beside the data; nothing is taken from what is kept from before then.
     #[prost(bool, tag = "6")]
     pub count_steps: bool,
+    /// Bytes that earlier slices of the query have read from the bucket. They count for its limit. Nodes of 0.3.0 ignore this.
+    #[prost(uint64, tag = "7")]
+    pub bucket_bytes: u64,
     #[prost(message, optional, tag = "20")]
     pub records: Option<Records>,
     #[prost(message, optional, tag = "21")]
@@ -46,6 +49,11 @@ pub struct Request {
     /// The encoded [`crate::fragment::set::Sets`].
     #[prost(bytes = "bytes", repeated, tag = "100")]
     pub sets: Vec<Bytes>,
+}
+
+/// Reads [`Request::bucket_bytes`]. A damaged request gives 0, because its run reports the damage.
+pub fn bucket_bytes(payload: &Bytes) -> u64 {
+    <Request as prost::Message>::decode(payload.clone()).map_or(0, |request| request.bucket_bytes)
 }
 
 /// Asks for records as they are stored: for exemplars, remote read and federation.

@@ -22,28 +22,12 @@ use super::parser::METRIC_NAME;
 use super::source::{SeriesSource, StoreSource};
 use crate::error::{Error, Result};
 use crate::fragment::{FragmentLimits, Sink};
-use crate::memory::{Exceeded, labels_bytes};
+use crate::memory::labels_bytes;
 use frames::Frames;
 use left::Left;
 use select::{Counted, Selects};
 
-/// Prometheus' words for a query that needs too much. They are frozen, because nodes send only the text of a limit.
-const TOO_MANY_SAMPLES: &str = "query processing would load too many samples into memory in query execution";
-
-pub(super) fn too_many_samples() -> Error {
-    Error::Limit { message: TOO_MANY_SAMPLES.to_owned() }
-}
-
-/// Whether a query holds too much at a time by itself, on any node.
-pub(super) fn holds_too_much(error: &Error) -> bool {
-    match error {
-        Error::Memory(Exceeded::Query { .. } | Exceeded::Tenant { .. }) => true,
-        Error::Limit { message } => message == TOO_MANY_SAMPLES,
-        _ => false,
-    }
-}
-
-/// Decodes `payload`, reads the shards, and sends frames to `sink`. Errors: [`Error::Limit`], [`Error::Timeout`],
+/// Decodes `payload`, reads the shards, and sends frames to `sink`. Errors: [`Error::TooManySamples`], [`Error::Timeout`],
 /// [`Error::Corrupt`].
 pub fn run(
     payload: &[u8],

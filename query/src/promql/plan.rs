@@ -357,7 +357,7 @@ impl Planner<'_> {
         }
         let inner_grid = Grid::new(start_ms, max_ms, step_ms);
         if inner_grid.count as u64 > self.request.samples_max {
-            return Err(super::local::too_many_samples());
+            return Err(Error::TooManySamples);
         }
         self.whole += 1;
         let inner = self.node(expr, &inner_grid)?;

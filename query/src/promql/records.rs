@@ -112,7 +112,7 @@ fn walk(expr: &Expr, found: &mut Vec<Vec<Matcher>>) {
     }
 }
 
-/// All records of `kinds` in `start_ms..=end_ms` of the series that match one of `sets`. Errors: [`Error::Limit`] once a node
+/// All records of `kinds` in `start_ms..=end_ms` of the series that match one of `sets`. Errors: [`Error::TooManySamples`] once a node
 /// has read more than `records_max`, and what a query may meet.
 pub async fn records(
     scatter: &Arc<dyn Scatter>,
@@ -182,7 +182,7 @@ impl Gather {
     fn frame(&mut self, frame: Frame, records_max: u64) -> Result<()> {
         self.records_read = self.records_read.saturating_add(frame.samples_read);
         if self.records_read > records_max {
-            return Err(super::local::too_many_samples());
+            return Err(Error::TooManySamples);
         }
         for SamplesMessage { select, labels, samples, .. } in frame.samples {
             if let Some(series) = self.series(frame.shard, select, &labels, samples.len())? {

@@ -57,13 +57,21 @@ pub(crate) struct QueryReader {
     pub(super) place: Arc<dyn Place>,
     /// 0: no limit.
     bytes_max: u64,
+    /// Bytes that earlier slices of the query have used of the limit.
+    used_bytes: u64,
     fetched: Mutex<Fetched>,
     demand: AtomicU64,
     failure: Mutex<Option<Failure>>,
 }
 
 impl QueryReader {
-    pub(crate) fn new(tenant: Arc<str>, stop: Stop, bytes_max: u64, place: Arc<dyn Place>) -> Arc<Self> {
+    pub(crate) fn new(
+        tenant: Arc<str>,
+        stop: Stop,
+        bytes_max: u64,
+        used_bytes: u64,
+        place: Arc<dyn Place>,
+    ) -> Arc<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         Arc::new(Self {
             id: NEXT.fetch_add(1, Ordering::Relaxed).max(1),
@@ -72,6 +80,7 @@ impl QueryReader {
             open: Arc::new(Semaphore::new(OPEN_MAX)),
             place,
             bytes_max,
+            used_bytes,
             fetched: Mutex::default(),
             demand: AtomicU64::new(0),
             failure: Mutex::default(),
@@ -115,7 +124,7 @@ impl QueryReader {
         // The caller holds the requests of an object, which other queries read, too.
         self.stop.check_without_pause()?;
         let mut fetched = lock(&self.fetched);
-        if self.bytes_max > 0 && fetched.bytes + bytes > self.bytes_max {
+        if self.bytes_max > 0 && fetched.bytes + bytes > self.bytes_max.saturating_sub(self.used_bytes) {
             let mib = self.bytes_max >> 20;
             return Err(Error::Limit {
                 message: format!(

@@ -83,7 +83,7 @@ impl Bench {
     fn query(&self, pages: &[u64], bytes_max: u64) -> Result<(u64, u64), (io::Error, Option<Failure>)> {
         let _entered = self.runtime.enter();
         let stop = Stop::at((tokio::time::Instant::now() + Duration::from_secs(60)).into_std());
-        let reader = QueryReader::new("t".into(), stop, bytes_max, Arc::new(Unlimited));
+        let reader = QueryReader::new("t".into(), stop, bytes_max, 0, Arc::new(Unlimited));
         let read = with_reader(Some(reader.clone()), || {
             self.file.prefetch(&Vec::from_iter(pages.iter().map(|page| page * PAGE_BYTES + 5..page * PAGE_BYTES + 8)));
             pages.iter().try_for_each(|page| {
@@ -116,6 +116,13 @@ fn a_query_reads_without_a_cache_and_stops_at_its_limit() {
     bench.query(&[3, 50], 0).unwrap();
     let (error, failure) = bench.query(&[10, 20], PAGE_BYTES).unwrap_err();
     assert!(matches!(failure, Some(Failure::Query(trine_query::Error::Limit { .. }))), "{error}");
+}
+
+#[test]
+fn earlier_slices_count_for_the_limit() {
+    let stop = Stop::at((tokio::time::Instant::now() + Duration::from_secs(60)).into_std());
+    let reader = QueryReader::new("t".into(), stop, 10, 7, Arc::new(Unlimited));
+    assert_eq!([3, 1].map(|bytes| reader.admit(bytes).is_ok()), [true, false]);
 }
 
 #[test]

@@ -152,7 +152,9 @@ impl Survey {
             let kinds = [SampleKind::Exemplar];
             let found = match promql::records(&self.scatter, &self.context, &sets, range, &kinds, EXEMPLARS_MAX).await {
                 // The metric has more exemplars than are read here, so the usual name is the best guess.
-                Err(trine_query::Error::Limit { .. }) => return Ok(Some(TRACE_ID_LABELS[0])),
+                Err(trine_query::Error::Limit { .. } | trine_query::Error::TooManySamples) => {
+                    return Ok(Some(TRACE_ID_LABELS[0]));
+                }
                 found => found?,
             };
             for (_, bytes) in found.series.iter().flat_map(|series| series.blobs(SampleKind::Exemplar)) {

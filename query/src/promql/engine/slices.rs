@@ -1,6 +1,7 @@
 //! Evaluates a range in slices of steps, if the whole does not fit the query's memory (ADR 0070).
 //!
 //! A series takes room for every step of its grid. A slice has fewer steps, and only the series that live during them.
+use std::future::poll_fn;
 use std::time::{Duration, Instant};
 
 use hashbrown::{HashMap, HashSet};
@@ -11,12 +12,11 @@ use super::{Outcome, POINT_BYTES, Query, evaluate};
 use crate::aside;
 use crate::error::{Error, Result};
 use crate::fragment::filter::is_filter;
-use crate::memory::{Account, Charge, labels_bytes};
+use crate::memory::{Account, Charge, Exceeded, labels_bytes};
 use crate::promql::annotations::Annotations;
 use crate::promql::counts::StepCounts;
 use crate::promql::fetch::Replies;
 use crate::promql::labels;
-use crate::promql::local::holds_too_much;
 use crate::promql::plan::{Grid, Plan, SelectPlan, plan_on};
 use crate::promql::value::{MatrixSeries, Stats, Value};
 use crate::scatter::Completeness;
@@ -25,9 +25,8 @@ use crate::scatter::Completeness;
 const CUTS: usize = 8;
 /// Bounds the fragments of one query, and its failed attempts.
 const SLICES_MAX: usize = 256;
-/// The wait for the memory of a failed attempt.
-const RELEASE_PAUSE: Duration = Duration::from_millis(5);
-const RELEASE_PAUSES_MAX: usize = 200;
+/// Bounds the wait for the memory of a failed attempt, because other queries of the request may hold it instead.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bytes of a hash in a set that grows.
 const SEEN_BYTES: u64 = 24;
 
@@ -35,6 +34,11 @@ const SEEN_BYTES: u64 = 24;
 pub(super) fn are_possible(plan: &Plan, has_filters: bool) -> bool {
     let mut selects = plan.selects.iter().chain(plan.infos.iter().map(|info| &info.select));
     plan.grid.count > 1 && !(has_filters && selects.any(|select| select.matchers.iter().any(is_filter)))
+}
+
+/// Whether a query holds too much at a time by itself, on any node.
+pub(super) fn holds_too_much(error: &Error) -> bool {
+    matches!(error, Error::Memory(Exceeded::Query { .. } | Exceeded::Tenant { .. }) | Error::TooManySamples)
 }
 
 /// Evaluates all steps of `whole`, after an attempt at once has failed with `refusal`.
@@ -53,7 +57,8 @@ pub(super) async fn run(query: &Query<'_>, whole: Grid, refusal: Error) -> Resul
         let grid = Grid { start_ms: whole.at(done), step_ms: whole.step_ms, count: steps.min(whole.count - done) };
         let plan = plan_on(grid, expr, &request, &|matchers| scatter.splits_series(matchers), scatter.has_filters())?;
         let samples_max = request.samples_max - joined.samples;
-        let evaluated = evaluate(query, plan, samples_max, joined.annotations.clone(), Some(&mut joined.seen)).await;
+        let next = Query { bucket_bytes: joined.bucket_bytes(), ..*query };
+        let evaluated = evaluate(&next, plan, samples_max, joined.annotations.clone(), Some(&mut joined.seen)).await;
         match evaluated {
             Ok(slice) => {
                 joined.append(slice)?;
@@ -83,14 +88,11 @@ fn outruns(used: u64, limit: u64, done: usize, count: usize) -> bool {
 }
 
 /// The cancelled fragment of a failed attempt holds memory of the same account until its threads have noticed.
-#[expect(clippy::disallowed_methods, reason = "a dropped scatter does not tell the end of its threads")]
 async fn wait_for_release(memory: &Account, kept_bytes: u64) {
-    for _ in 0..RELEASE_PAUSES_MAX {
-        let is_released = memory.held_bytes().saturating_sub(kept_bytes) <= memory.bytes_max() / 8;
-        if is_released || tokio::runtime::Handle::try_current().is_err() {
-            return;
-        }
-        tokio::time::sleep(RELEASE_PAUSE).await;
+    if tokio::runtime::Handle::try_current().is_ok() {
+        let bytes = kept_bytes + memory.bytes_max().div_ceil(8);
+        let released = poll_fn(|context| memory.poll_below(bytes, context));
+        tokio::time::timeout(RELEASE_TIMEOUT, released).await.unwrap_or_default();
     }
 }
 
@@ -140,6 +142,16 @@ impl Joined {
             completeness: Completeness::default(),
             held: memory.open(),
         }
+    }
+
+    /// The most that one node has read from the bucket.
+    fn bucket_bytes(&self) -> u64 {
+        let mut by_node: HashMap<&str, u64> = HashMap::new();
+        for shard in &self.completeness.shards {
+            let bytes = by_node.entry(&shard.node).or_default();
+            *bytes = bytes.saturating_add(shard.fetched.bytes);
+        }
+        by_node.into_values().max().unwrap_or(0)
     }
 
     fn append(&mut self, slice: Outcome) -> Result<()> {

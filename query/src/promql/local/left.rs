@@ -1,8 +1,7 @@
 //! Samples and bytes that a fragment may still read and send, over all shards of the node.
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::too_many_samples;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
 use crate::promql::fragment::Request;
 use crate::stop::Stop;
@@ -31,22 +30,22 @@ impl Left {
     }
 
     /// Checks the samples of one series, or the values of one aggregation. Other shards do not count, so the answer
-    /// does not depend on timing. Errors: [`crate::Error::Limit`].
+    /// does not depend on timing. Errors: [`Error::TooManySamples`].
     pub(super) fn hold(&self, count: u64) -> Result<()> {
-        if count > self.held_max { Err(too_many_samples()) } else { Ok(()) }
+        if count > self.held_max { Err(Error::TooManySamples) } else { Ok(()) }
     }
 
-    /// Takes samples that are read. Errors: [`crate::Error::Limit`].
+    /// Takes samples that are read. Errors: [`Error::TooManySamples`].
     pub(super) fn read(&self, count: u64) -> Result<()> {
         take(&self.read, count)
     }
 
-    /// Takes samples that are sent as they are. The node that asked holds them all. Errors: [`crate::Error::Limit`].
+    /// Takes samples that are sent as they are. The node that asked holds them all. Errors: [`Error::TooManySamples`].
     pub(super) fn send(&self, count: u64) -> Result<()> {
         take(&self.sent, count)
     }
 
-    /// Takes bytes of a frame. Errors: [`crate::Error::Limit`].
+    /// Takes bytes of a frame. Errors: [`Error::TooManySamples`].
     pub(super) fn reply(&self, bytes: u64) -> Result<()> {
         take(&self.reply_bytes, bytes)
     }
@@ -54,5 +53,5 @@ impl Left {
 
 fn take(left: &AtomicU64, count: u64) -> Result<()> {
     let taken = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(count));
-    taken.map(drop).map_err(|_| too_many_samples())
+    taken.map(drop).map_err(|_| Error::TooManySamples)
 }

@@ -92,7 +92,7 @@ async fn long_series_travel_in_pieces() {
 async fn limits_are_kept() {
     let scatter: Arc<dyn Scatter> = Arc::new(MemoryScatter::new(&three_series(), 2));
     let huge = instant(&scatter, "max_over_time(a[100y:1ms])", 0).await;
-    assert!(matches!(huge, Err(Error::Limit { message }) if message.contains("too many samples")));
+    assert!(matches!(huge, Err(Error::TooManySamples)));
 
     let query = InstantQuery { query: "a".to_owned(), time_ms: 60_000, lookback_ms: 300_000, limit: 1 };
     let answer = promql::instant(&scatter, &ctx(), &query).await.unwrap();
@@ -131,7 +131,9 @@ async fn a_query_of_many_samples_is_refused_in_prometheus_words() {
         let query = InstantQuery { query: query.to_owned(), time_ms: 300_000, lookback_ms: 300_000, limit: 0 };
         match promql::instant_within(&scatter, &ctx(), &query, samples_max).await {
             Ok(_) => assert!(is_enough, "{query:?}"),
-            Err(Error::Limit { message }) => assert_eq!((message.as_str(), is_enough), (text, false), "{query:?}"),
+            Err(error @ Error::TooManySamples) => {
+                assert_eq!((error.to_string().as_str(), is_enough), (text, false), "{query:?}")
+            }
             Err(other) => panic!("{query:?}: {other}"),
         }
     }

@@ -2,6 +2,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use prost::Message;
 use trine_conformance::promql::load::Series;
@@ -78,16 +79,22 @@ async fn weeks_of_pod_churn_are_answered_in_slices() {
     }
     // The answer has nearly 3,000 samples, and is held as a whole.
     let refused = ask(&scatter, "memory", 300, LARGE, 2000).await;
-    assert!(matches!(refused, Err(Error::Limit { .. })), "{refused:?}");
+    assert!(matches!(refused, Err(Error::TooManySamples)), "{refused:?}");
 }
 
-/// Keeps the requests that pass.
+/// Keeps the requests that pass. Each shard reports a byte from the bucket.
 struct Watched(MemoryScatter, Mutex<Vec<Request>>);
 
 impl Scatter for Watched {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         self.1.lock().unwrap().push(Request::decode(&fragment.payload[..]).unwrap());
-        self.0.scatter(ctx, fragment)
+        let from_bucket = |mut item: Result<Item>| {
+            if let Ok(Item::ShardDone(answer)) = &mut item {
+                answer.fetched.bytes = 1;
+            }
+            item
+        };
+        self.0.scatter(ctx, fragment).map(from_bucket).boxed()
     }
 }
 
@@ -105,9 +112,16 @@ async fn a_hopeless_query_is_refused_after_few_attempts() {
     // The answer of the first is too large. Not one step of the second fits.
     for (query, attempts) in [("up", 2), ("sum(max_over_time(up[250m:1m]))", 4)] {
         let (refused, requests) = ask_steady_pods(query, 4000).await;
-        assert!(matches!(refused, Err(Error::Limit { .. })), "{query}: {refused:?}");
+        assert!(matches!(refused, Err(Error::TooManySamples)), "{query}: {refused:?}");
         assert_eq!(requests.len(), attempts, "{query}");
     }
+}
+
+#[tokio::test]
+async fn a_slice_names_the_bytes_that_earlier_ones_read_from_the_bucket() {
+    let (answer, requests) = ask_steady_pods("quantile(0.5, up)", 4000).await;
+    assert_eq!(answer.unwrap().completeness.fetched().bytes, 16);
+    assert_eq!(Vec::from_iter(requests.iter().map(|request| request.bucket_bytes)), [0, 0, 2, 4, 6, 8, 10, 12, 14]);
 }
 
 /// Nodes of 0.3.0, which send each series that has histograms.
