@@ -502,3 +502,13 @@ impl Steps {
         Ok((function, windows))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_request_of_level_4_is_read() {
+        assert_eq!(bucket_bytes(&Bytes::from_static(b"\x08\x01\x38\x05")), 5);
+    }
+}
