@@ -1,6 +1,7 @@
 //! Changes of alerts that wait after a hole in the data, because the hole itself may cause them.
 use super::expression::{self, Reads};
 use super::group::{Group, Language};
+use super::waves::{Highest, written_by};
 
 /// Longest range of an expression that the end of an alert waits for.
 const RANGE_MS_MAX: i64 = 5 * 60 * 1000;
@@ -35,12 +36,15 @@ impl Hold {
 /// The longest range of each rule in ms, with those of the rules that it reads. `None` for a rule that reads no data.
 pub(super) fn ranges_ms(group: &Group, language: Language) -> Vec<Option<i64>> {
     let mut out: Vec<Option<i64>> = Vec::with_capacity(group.rules.len());
+    let mut earlier_ms = Highest::<i64>::default();
     for rule in &group.rules {
-        let reads = Reads::of(language, &rule.expr);
-        let sources = group.rules.iter().zip(&out).filter(|(earlier, _)| reads.results_of(earlier));
-        let sources_ms = sources.filter_map(|(_, range_ms)| *range_ms).max().unwrap_or(0);
+        let sources_ms = earlier_ms.among(&Reads::of(language, &rule.expr)).unwrap_or(0);
         let own_ms = expression::range_ms(language, &rule.expr);
-        out.push(own_ms.map(|own_ms| own_ms.saturating_add(sources_ms).min(RANGE_MS_MAX)));
+        let range_ms = own_ms.map(|own_ms| own_ms.saturating_add(sources_ms).min(RANGE_MS_MAX));
+        if let Some(range_ms) = range_ms {
+            earlier_ms.note(written_by(rule), range_ms);
+        }
+        out.push(range_ms);
     }
     out
 }

@@ -1,35 +1,77 @@
 //! Order in which the rules of a group are evaluated: those that do not read each other's results at once.
-use super::expression::Reads;
-use super::group::{Group, Language, Rule};
+use std::collections::HashMap;
+
+use super::expression::{ALERT_SERIES, Reads};
+use super::group::{Group, Kind, Language, Rule};
+
+/// The highest value that was noted for each metric. A group may have too many rules to compare each pair.
+#[derive(Default)]
+pub(super) struct Highest<T> {
+    by_name: HashMap<String, T>,
+    /// Noted for all metrics at once.
+    for_all: Option<T>,
+    overall: Option<T>,
+}
+
+impl<T: Copy + Ord> Highest<T> {
+    pub(super) fn note(&mut self, metrics: Reads, value: T) {
+        self.overall = self.overall.max(Some(value));
+        match metrics {
+            Reads::All => self.for_all = self.for_all.max(Some(value)),
+            Reads::Names(names) => {
+                for name in names {
+                    let highest = self.by_name.entry(name).or_insert(value);
+                    *highest = value.max(*highest);
+                }
+            }
+        }
+    }
+
+    pub(super) fn among(&self, metrics: &Reads) -> Option<T> {
+        match metrics {
+            Reads::All => self.overall,
+            Reads::Names(names) => {
+                names.iter().filter_map(|name| self.by_name.get(name).copied().max(self.for_all)).max()
+            }
+        }
+    }
+}
+
+/// The metrics that a rule writes.
+pub(super) fn written_by(rule: &Rule) -> Reads {
+    Reads::Names(match &rule.kind {
+        Kind::Record(name) => vec![name.clone()],
+        Kind::Alert(_) => Vec::from(ALERT_SERIES.map(str::to_owned)),
+    })
+}
 
 /// Positions of rules that can be evaluated together, one wave after the other.
 ///
 /// A rule sees the results of the rules before it for the same time, and the earlier results of the rules behind it.
 pub(super) fn waves(group: &Group, language: Language) -> Vec<Vec<usize>> {
-    let reads: Vec<Reads> = group.rules.iter().map(|rule| Reads::of(language, &rule.expr)).collect();
-    let is_read_by = |writer: usize, reader: usize| reads[reader].results_of(&group.rules[writer]);
-    let mut wave_of: Vec<usize> = Vec::with_capacity(reads.len());
-    for rule in 0..reads.len() {
-        let after = (0..rule).map(|earlier| match (is_read_by(earlier, rule), is_read_by(rule, earlier)) {
-            (true, _) => wave_of[earlier] + 1,
-            (false, true) => wave_of[earlier],
-            (false, false) => 0,
-        });
-        let wave = after.max().unwrap_or(0);
-        wave_of.push(wave);
+    let mut writers = Highest::<usize>::default();
+    let mut readers = Highest::<usize>::default();
+    let mut out: Vec<Vec<usize>> = Vec::new();
+    for (position, rule) in group.rules.iter().enumerate() {
+        let (reads, writes) = (Reads::of(language, &rule.expr), written_by(rule));
+        let wave = writers.among(&reads).map(|wave| wave + 1).max(readers.among(&writes)).unwrap_or(0);
+        writers.note(writes, wave);
+        readers.note(reads, wave);
+        if wave == out.len() {
+            out.push(Vec::new());
+        }
+        out[wave].push(position);
     }
-    let mut out = vec![Vec::new(); wave_of.iter().max().map_or(0, |last| last + 1)];
-    wave_of.iter().enumerate().for_each(|(rule, wave)| out[*wave].push(rule));
     out
 }
 
 /// Whether a rule reads earlier results of its own or of a rule behind it. Such a group can only be evaluated time by time.
 pub(super) fn reads_own_past(group: &Group, language: Language) -> bool {
-    let reads_later = |(position, rule): (usize, &Rule)| {
-        let reads = Reads::of(language, &rule.expr);
-        group.rules[position..].iter().any(|later| reads.results_of(later))
-    };
-    group.rules.iter().enumerate().any(reads_later)
+    let mut readers = Highest::<usize>::default();
+    group.rules.iter().enumerate().any(|(position, rule)| {
+        readers.note(Reads::of(language, &rule.expr), position);
+        readers.among(&written_by(rule)).is_some()
+    })
 }
 
 #[cfg(test)]
@@ -50,5 +92,6 @@ mod tests {
         // The second rule sees the last result of the third one, so the third one may not come first.
         check(&[("record: a", "x"), ("record: b", "a + c"), ("record: c", "x")], &[&[0], &[1, 2]]);
         check(&[("record: a", "x"), ("record: b", "{job=\"y\"}")], &[&[0], &[1]]);
+        check(&[("record: a", "x"), ("record: b", "{job=\"y\"}"), ("record: c", "x")], &[&[0], &[1, 2]]);
     }
 }
