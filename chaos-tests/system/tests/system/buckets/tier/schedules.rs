@@ -1,6 +1,7 @@
 //! The tier's schedule of backups beside that of the operator, and folders that have lost their schedule.
 
-use trine_test_kit::{Cluster, until};
+use trine_test_kit::mock::reply;
+use trine_test_kit::{Cluster, Mock, binary, until};
 
 use super::{FAST_SWEEPS, on_a_directory, push_cold};
 use crate::backup::{STREAMS, document, lines, push, trine};
@@ -68,4 +69,35 @@ async fn a_folder_without_a_schedule_expires_and_names_its_successor() {
     for from in [former, single] {
         trine(&new, &format!("backup restore --from {from} --dry-run"), 0, &[&warning]).await;
     }
+}
+
+#[tokio::test]
+async fn a_folder_without_a_schedule_fails_its_job_if_it_cannot_be_kept_up() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [former, newer] = dirs.each_ref().map(|dir| dir.path().to_str().unwrap());
+    let cluster = Cluster::one(&["cluster.shards=1"]).await;
+    push(&cluster, "first").await;
+    trine(&cluster, &format!("backup create --to {former} --every 1h"), 0, &["done"]).await;
+    // No file can replace a directory, whatever the user's permissions are.
+    std::fs::create_dir_all(dirs[0].path().join("successors/obstacle")).unwrap();
+    trine(&cluster, &format!("backup create --to {newer} --every 1h"), 0, &["done"]).await;
+    until("the failure of the job", TIMEOUT, || async {
+        let page = cluster.http.get("/metrics", &[]).await.text();
+        let lines = Vec::from_iter(page.lines().filter(|line| line.contains("backup_expiry")));
+        let has_failed = lines.iter().any(|line| line.starts_with("trine_job_failures_total") && !line.ends_with(" 0"));
+        has_failed.then_some(()).ok_or_else(|| lines.join("\n"))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_stop_warns_if_the_schedule_of_the_tier_is_unknown() {
+    let node = Mock::start(|request| match request.method.as_str() {
+        "DELETE" => reply(200, &[], "null"),
+        _ => reply(500, &[], "broken"),
+    });
+    let mut command = tokio::process::Command::new(binary());
+    let done = command.args(["backup", "stop", "--url", node.url.as_str()]).output().await.unwrap();
+    let warnings = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success() && warnings.contains("The tier's schedule is unknown"), "{done:?}");
 }
