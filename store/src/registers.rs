@@ -14,6 +14,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::level::Level;
 use crate::model::{SLOTS, Slot};
 use crate::slots::SlotRange;
 
@@ -27,11 +28,15 @@ pub const VALUE_BYTES_MAX: usize = 64 << 10;
 /// holds them. The bound is low enough for a manifest, which is written as a whole at each seal and travels in one
 /// message.
 pub const SHARD_BYTES_MAX: u64 = 16 << 20;
+/// Room beyond that, from level 4 on. Keys name no tenant, so the writers must leave it to small tenants (ADR 0067).
+pub const RESERVE_BYTES: u64 = 4 << 20;
+/// Room beyond the reserve for registers of [`PROGRESS_TAG`], so that alerts stop no job.
+const PROGRESS_BYTES: u64 = 1 << 20;
 /// First byte of the keys of registers that say how far a job has worked through the whole shard. Both halves of a split
 /// inherit such a register. Feature level 3.
 pub const PROGRESS_TAG: u8 = 0x80;
 /// Memory that a register takes besides its key and value.
-const OVERHEAD_BYTES: u64 = 128;
+pub const OVERHEAD_BYTES: u64 = 128;
 /// Deletions that are remembered. They are forgotten in their order.
 const DELETIONS_MAX: usize = 1024;
 
@@ -157,9 +162,20 @@ impl Registers {
         self.0.bytes
     }
 
+    /// [`Self::change_at`] the first level with registers.
+    pub fn change(&mut self, index: u64, change: RegisterChange, seen: u64) -> Result<u64, RegisterRefusal> {
+        self.change_at(Level::SECOND, index, change, seen)
+    }
+
     /// Applies the change of the log entry at `index`, whose writer has seen everything up to the log index `seen`. Gives the
     /// register's new version; 0 after a deletion.
-    pub fn change(&mut self, index: u64, change: RegisterChange, seen: u64) -> Result<u64, RegisterRefusal> {
+    pub fn change_at(
+        &mut self,
+        level: Level,
+        index: u64,
+        change: RegisterChange,
+        seen: u64,
+    ) -> Result<u64, RegisterRefusal> {
         let RegisterChange { key, slot, replaces, value } = change;
         let present = self.0.by_key.get(&key);
         let (version, before) = present.map_or((0, 0), |register| (register.version, register.bytes()));
@@ -176,7 +192,9 @@ impl Registers {
         }
         let register = Register { key: key.clone(), slot, version: index, value };
         let bytes = self.0.bytes - before + register.bytes();
-        if bytes > self.0.bytes && bytes > SHARD_BYTES_MAX {
+        let progress_bytes = if key.starts_with(&[PROGRESS_TAG]) { PROGRESS_BYTES } else { 0 };
+        let reserve_bytes = if level >= Level::FOURTH { RESERVE_BYTES + progress_bytes } else { 0 };
+        if bytes > self.0.bytes && bytes > SHARD_BYTES_MAX + reserve_bytes {
             return Err(RegisterRefusal::Full);
         }
         let table = Arc::make_mut(&mut self.0);

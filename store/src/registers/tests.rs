@@ -130,3 +130,18 @@ proptest! {
         let _unchecked = RegisterChange::decode(&mut Reader::new(&bytes));
     }
 }
+
+#[test]
+fn full_registers_have_room_for_the_cursor_of_a_job_from_level_4_on() {
+    let long = "v".repeat(VALUE_BYTES_MAX);
+    for (level, mebibytes, has_room) in [(Level::THIRD, 16, false), (Level::FOURTH, 20, true)] {
+        let mut registers = Registers::default();
+        let mut index = 1;
+        while registers.change_at(level, index, change(&format!("{index:04}"), 0, &long), 0).is_ok() {
+            index += 1;
+        }
+        assert_eq!(registers.bytes().div_ceil(1 << 20), mebibytes);
+        let cursor = RegisterChange { key: Bytes::from_static(&[PROGRESS_TAG; 4]), ..change("", 0, &long) };
+        assert_eq!(registers.change_at(level, index, cursor, 0).is_ok(), has_room);
+    }
+}
