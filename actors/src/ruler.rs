@@ -18,6 +18,7 @@ mod refusals;
 mod restore;
 mod results;
 mod saved;
+mod share;
 mod silences;
 #[cfg(test)]
 mod simulation;
@@ -47,6 +48,7 @@ use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_stored_group};
 use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::QueryContext;
+use trine_store::fair::Pool;
 
 use crate::config::{RulerClock, RulerConfig};
 use crate::context::NodeContext;
@@ -78,7 +80,8 @@ const FILES_PATIENCE: Duration = Duration::from_secs(60);
 /// Interval at which a node looks which groups it owns.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Groups of a tenant that write results or states at a time. Thousands would fill the shards' queues in front of other writes.
-const WRITES_OF_TENANT: usize = 32;
+/// With syncs of 500 ms, this still allows 7,000 groups a minute.
+const WRITES_OF_TENANT: usize = 128;
 /// Usual size of one write of many results. A large group would take all the memory for writes in flight.
 const WRITE_BYTES: usize = 2 << 20;
 
@@ -151,10 +154,12 @@ pub(crate) struct Ruler {
     ledger: Arc<NodeLedger>,
     scatter: ClusterScatter,
     registers: ClusterRegisters,
+    /// Room in the registers, by shard.
+    registers_pools: Mutex<BTreeMap<u32, Pool>>,
     spreader: Arc<Spreader>,
     lanes: Lanes,
     writing: Places,
-    past_places: trine_store::fair::Pool,
+    past_places: Pool,
     pub(crate) configuration: Configuration,
     pub(crate) notifier: Notifier,
     /// Stale markers of deleted groups.
@@ -213,10 +218,11 @@ impl Ruler {
             ledger,
             scatter,
             registers: ClusterRegisters::new(context.clone()),
+            registers_pools: Mutex::default(),
             spreader,
             lanes: Lanes::new(context.config.pool_threads.max(2)),
             writing: Places::new(WRITES_OF_TENANT),
-            past_places: trine_store::fair::Pool::new(past::PLACES),
+            past_places: Pool::new(past::PLACES),
             configuration: config
                 .operator
                 .iter()
@@ -440,7 +446,8 @@ impl Ruler {
     /// Forgets the state of a group that is gone, and ends those of its series that no other group continues.
     async fn end(self: Arc<Self>, key: GroupKey, state: Arc<GroupState>, interval_ms: u64) {
         let shard = self.context.shard_of(key.slot());
-        match Saved::new(self.registers.clone(), shard, &key).delete().await {
+        let pool = env::RuleEnv::registers_pool(&*self, shard);
+        match Saved::new(self.registers.clone(), shard, &key, &pool).delete().await {
             Ok(()) | Err(RegisterError::Level) => {}
             Err(error) => warn!(group = key.name, %error, "the state of a deleted group stays"),
         }

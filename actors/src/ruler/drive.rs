@@ -3,14 +3,14 @@ mod hole;
 mod sending;
 
 use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::task::Poll;
 use std::time::Duration;
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use sending::{Accepted, Due};
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -96,12 +96,14 @@ fn rewind(state: &mut GroupState, newest_ms: i64) {
 
 /// Drops the work and returns `None` once a smaller tenant needs the memory of the state.
 pub(super) async fn unless_yielding<T>(state: &GroupState, work: impl Future<Output = T>) -> Option<T> {
-    let mut work = pin!(work);
-    poll_fn(|context| match state.must_yield(context.waker()) {
-        true => Poll::Ready(None),
-        false => work.as_mut().poll(context).map(Some),
-    })
-    .await
+    let yielding = poll_fn(|context| if state.must_yield(context.waker()) { Poll::Ready(()) } else { Poll::Pending });
+    // This gives the look at all rules its own waker. With each poll of the work, it would take quadratic time.
+    let mut yielding = FuturesUnordered::from_iter([yielding.boxed()]);
+    tokio::select! {
+        biased;
+        _ = yielding.next() => None,
+        done = work => Some(done),
+    }
 }
 
 /// Adds all that the registers lack from the repeat of the last evaluation.
@@ -158,7 +160,7 @@ impl<G: RuleEnv> Drive<G> {
     /// Evaluates the group until it belongs to another node. `before` is the state that an earlier version of the group has
     /// left on this node.
     pub(super) async fn run(mut self, before: Option<GroupState>) -> Lost {
-        let mut saved = Saved::new(self.env.registers(), self.shard, &self.key);
+        let mut saved = Saved::new(self.env.registers(), self.shard, &self.key, &self.env.registers_pool(self.shard));
         let mut state = match self.take_over(&mut saved, before).await {
             Ok(state) => state,
             Err(lost) => return lost,
@@ -198,7 +200,7 @@ impl<G: RuleEnv> Drive<G> {
         let stored = self.store(state, &evaluation).await?;
         self.save(saved, &evaluation.state).await?;
         // This follows the save, because the registers would take a rule with an error for one without results.
-        self.show_refusals(stored, &mut evaluation.state);
+        let failures = self.show_refusals(stored, &mut evaluation.state);
 
         let is_newest = self.times.after(at_ms) > began_ms;
         // An alert that is sent as of an old time could have expired on arrival.
@@ -212,7 +214,7 @@ impl<G: RuleEnv> Drive<G> {
             self.change(state, GroupState::make_room);
         }
         self.pace.note(started.elapsed(), is_newest, &self.times);
-        self.shown.count(state, last);
+        self.shown.count(state, failures, last);
         Ok(())
     }
 
@@ -226,25 +228,20 @@ impl<G: RuleEnv> Drive<G> {
 
     /// Charges the state to the tenant from now on.
     fn claimed(&self, mut state: GroupState) -> Arc<GroupState> {
-        if let Some(pool) = self.env.state_pool() {
-            state.join(self.group.group.rules.len(), pool, &self.key.tenant);
-        }
+        state.join(self.group.group.rules.len(), &self.env.state_pool(), &self.key.tenant);
         Arc::new(state)
     }
 
-    fn show_refusals(&self, stored: Stored, state: &mut GroupState) {
-        match stored {
-            Ok(mut refusals) => {
-                // An earlier owner or version of the group may have stored the results of the first time.
-                if self.shown.counts().iterations > 0 {
-                    refusals.blame_conflicts();
-                }
-                if refusals.first().is_some() {
-                    in_bulk(state.items(), || refusals.show(&self.key.tenant, state));
-                }
-            }
-            Err(error) => show_failure(&error, state),
+    /// Returns the number of rules that count as failed. A conflict is an error but no failure, as in Prometheus.
+    fn show_refusals(&self, stored: Stored, state: &mut GroupState) -> usize {
+        let refusals = stored.inspect_err(|error| show_failure(error, state)).unwrap_or_default();
+        refusals.show(&self.key.tenant, state);
+        let failures = state.rules.iter().filter(|rule| rule.error.is_some()).count();
+        // An earlier owner or version of the group may have stored the results of the first time.
+        if self.shown.counts().iterations > 0 {
+            refusals.into_conflicts().show(&self.key.tenant, state);
         }
+        failures
     }
 
     fn all_rules(&self) -> Which {
@@ -358,7 +355,11 @@ impl<G: RuleEnv> Drive<G> {
         loop {
             let (started, began_ms) = (Instant::now(), self.env.now_ms());
             // The wait for a place may be long, and a smaller tenant must not wait with it.
-            let tried = unless_yielding(state, self.try_once(state, at_ms, which)).await;
+            let tried = tokio::select! {
+                biased;
+                tried = unless_yielding(state, self.try_once(state, at_ms, which)) => tried,
+                never = self.keep_alive(state) => never,
+            };
             let Some((evaluation, ran)) = tried else {
                 self.change(state, GroupState::make_room);
                 continue;
@@ -418,6 +419,8 @@ impl<G: RuleEnv> Drive<G> {
         // Recorded results are worth waiting for. The series of alerts are not worth the next alert.
         let only_alerts = rules.iter().all(|rule| matches!(rule.kind, Kind::Alert(_)));
         let mut is_shown = false;
+        // A group that is late still retries, or one refusal would cost the history of its alerts.
+        let until_ms = self.times.after(after.evaluated_ms).max(reminded_ms + self.times.interval_ms() / 2);
         loop {
             let turn = self.env.turn_to_write(&self.key.tenant).await;
             let stored = self.env.store(evaluation, &changes).await;
@@ -426,13 +429,12 @@ impl<G: RuleEnv> Drive<G> {
                 Ok(refusals) => return Ok(Ok(refusals)),
                 Err(error) => error,
             };
-            let is_next_due = self.env.now_ms() >= self.times.after(after.evaluated_ms);
             match &error {
                 WriteError::Invalid { .. } => {
                     warn!(group = self.key.name, %error, "the results of a group are refused");
                     return Ok(Err(error));
                 }
-                WriteError::Busy { .. } if only_alerts && is_next_due => return Ok(Err(error)),
+                WriteError::Busy { .. } if only_alerts && self.env.now_ms() >= until_ms => return Ok(Err(error)),
                 WriteError::Busy { .. } | WriteError::DiskFull { .. } if !is_shown => self.send_firing(after).await?,
                 _ => {}
             }

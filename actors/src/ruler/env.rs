@@ -1,5 +1,5 @@
 //! Services of a node for the groups that it evaluates. The ruler has them, and so does a simulation of a cluster.
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -15,7 +15,7 @@ use super::notifier::Notification;
 use super::outage::Outage;
 use super::places::Place;
 use super::refusals::Refusals;
-use super::{Around, Ruler, results};
+use super::{Around, Ruler, results, share};
 use crate::context::registers::{ClusterRegisters, Register, RegisterChange, RegisterError};
 use crate::error::WriteError;
 
@@ -68,7 +68,10 @@ pub(super) trait RuleEnv: Send + Sync + 'static {
     fn turn_to_write(&self, tenant: &Arc<str>) -> impl Future<Output = Option<Place<'_>>> + Send;
 
     /// The memory for the states of all rules.
-    fn state_pool(&self) -> Option<&Pool>;
+    fn state_pool(&self) -> Pool;
+
+    /// The room in the registers of a shard.
+    fn registers_pool(&self, shard: u32) -> Pool;
 
     /// Waits, at most until the deadline, while the tenant has many alerts in the queues.
     fn room_to_send(&self, tenant: &str, deadline: Instant) -> impl Future<Output = ()> + Send;
@@ -134,8 +137,13 @@ impl RuleEnv for Ruler {
         Some(self.writing.take(tenant).await)
     }
 
-    fn state_pool(&self) -> Option<&Pool> {
-        Some(&self.context.budget.rules)
+    fn state_pool(&self) -> Pool {
+        self.context.budget.rules.clone()
+    }
+
+    fn registers_pool(&self, shard: u32) -> Pool {
+        let mut pools = self.registers_pools.lock().unwrap_or_else(PoisonError::into_inner);
+        pools.entry(shard).or_insert_with(|| Pool::new(share::LIMIT)).clone()
     }
 
     async fn room_to_send(&self, tenant: &str, deadline: Instant) {

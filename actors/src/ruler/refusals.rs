@@ -2,6 +2,7 @@
 use std::collections::HashMap;
 
 use tracing::warn;
+use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::GroupState;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{STALE_NAN_BITS, Signal};
@@ -45,12 +46,13 @@ impl Refusals {
         self.conflicts.extend(values.filter_map(|conflict| hash_at(&conflict.series)));
     }
 
-    /// Counts the series with another value as refused.
-    pub(super) fn blame_conflicts(&mut self) {
-        let conflicts = std::mem::take(&mut self.conflicts);
-        if !conflicts.is_empty() {
-            self.add(CONFLICT, conflicts.into_iter());
+    /// Only the series with another value, as refused ones.
+    pub(super) fn into_conflicts(self) -> Self {
+        let mut refusals = Self::default();
+        if !self.conflicts.is_empty() {
+            refusals.add(CONFLICT, self.conflicts.into_iter());
         }
+        refusals
     }
 
     fn add(&mut self, reason: &str, hashes: impl Iterator<Item = u64>) {
@@ -65,6 +67,12 @@ impl Refusals {
 
     /// Gives each rule with a refused series that error, unless it has one of its own.
     pub(super) fn show(&self, tenant: &str, state: &mut GroupState) {
+        if !self.series.is_empty() {
+            in_bulk(state.items(), || self.fail_rules(tenant, state));
+        }
+    }
+
+    fn fail_rules(&self, tenant: &str, state: &mut GroupState) {
         for rule in state.rules.iter_mut().filter(|rule| rule.error.is_none()) {
             let refused = rule.written.iter().find_map(|labels| self.series.get(&key_hash(tenant, labels.as_bytes())));
             if let Some(position) = refused {

@@ -12,9 +12,12 @@ use trine_query::rules::evaluate::{GroupState, PlannedGroup, RuleState};
 use trine_query::rules::packed::{put_alert, read_alert};
 use trine_query::rules::status::Health;
 use trine_store::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
+use trine_store::fair::Pool;
 use trine_store::model::signal::key_hash;
+use trine_store::registers::OVERHEAD_BYTES;
 
 use super::key::GroupKey;
+use super::share::Share;
 use crate::context::registers::{RegisterChange, RegisterError};
 use crate::ruler::env::Registers;
 
@@ -36,21 +39,35 @@ pub(super) struct Saved<R> {
     key: Vec<u8>,
     /// Version and value of each register, as this node knows them.
     known: BTreeMap<u32, (u64, Bytes)>,
+    share: Share,
 }
 
 impl<R: Registers> Saved<R> {
-    pub(super) fn new(registers: R, shard: u32, group: &GroupKey) -> Self {
+    pub(super) fn new(registers: R, shard: u32, group: &GroupKey, pool: &Pool) -> Self {
         let mut named = Vec::new();
         put_bytes(&mut named, group.tenant.as_bytes());
         named.extend(group.encoded());
         let mut key = vec![KEY_TAG];
         key.extend_from_slice(&blake3::hash(&named).as_bytes()[..16]);
-        Self { registers, shard, slot: group.slot().0, key, known: BTreeMap::new() }
+        let share = Share::new(pool.claim(&group.tenant));
+        Self { registers, shard, slot: group.slot().0, key, known: BTreeMap::new(), share }
+    }
+
+    /// The bytes that the shard counts for a register with this value.
+    fn bytes_of(&self, value: &[u8]) -> u64 {
+        (self.key.len() + size_of::<u32>() + value.len()) as u64 + OVERHEAD_BYTES
+    }
+
+    /// Charges the known registers and some more bytes to the tenant. Returns whether they fit.
+    fn charge(&mut self, more_bytes: u64) -> bool {
+        let bytes: u64 = self.known.values().map(|(_, value)| self.bytes_of(value)).sum();
+        self.share.hold(bytes + more_bytes)
     }
 
     /// Reads the state that the last owner has left; `None` if there is none.
     pub(super) async fn read(&mut self, group: &PlannedGroup) -> Result<Option<GroupState>, RegisterError> {
         self.load().await?;
+        self.charge(0);
         // Without it, the first evaluation has not come to its end.
         let Some((_, head)) = self.known.get(&HEAD) else { return Ok(None) };
         let value_of = |number: u32| self.known.get(&number).map(|(_, value)| &value[..]);
@@ -76,10 +93,19 @@ impl<R: Registers> Saved<R> {
     pub(super) async fn write(&mut self, group: &PlannedGroup, state: &GroupState) -> Result<(), RegisterError> {
         let mut in_force = Vec::new();
         let mut is_full = false;
-        for value in in_bulk(state.items(), || encode_alerts(group, state)) {
+        let mut surplus = self.share.surplus();
+        let yields = surplus > 0;
+        for value in in_bulk(state.items() + state.rules.len(), || encode_alerts(group, state)) {
+            let bytes = self.bytes_of(&value);
             let same = self.known.iter().find(|(number, (_, known))| **number != HEAD && *known == value);
+            let same = same.map(|(number, _)| *number);
+            if surplus > 0 || (same.is_none() && !self.charge(bytes)) {
+                surplus = surplus.saturating_sub(bytes);
+                is_full = true;
+                continue;
+            }
             let number = match same {
-                Some((number, _)) => *number,
+                Some(number) => number,
                 None => {
                     let number = self.known.last_key_value().map_or(HEAD, |(last, _)| *last) + 1;
                     match self.replace(number, value).await {
@@ -99,6 +125,10 @@ impl<R: Registers> Saved<R> {
         let old: Vec<u32> = self.known.keys().copied().filter(|n| *n != HEAD && !in_force.contains(n)).collect();
         for number in old {
             self.replace(number, Bytes::new()).await?;
+        }
+        self.charge(0);
+        if yields {
+            self.share.resume();
         }
         if is_full { Err(RegisterError::Full) } else { Ok(()) }
     }
@@ -127,21 +157,10 @@ impl<R: Registers> Saved<R> {
     }
 }
 
-/// Names of rules within their group: the identity, and a number for rules of one identity.
-fn names(group: &PlannedGroup) -> Vec<(u64, u64)> {
-    let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut name = |identity: u64| {
-        let count = seen.entry(identity).or_default();
-        *count += 1;
-        (identity, *count - 1)
-    };
-    group.identities().into_iter().map(&mut name).collect()
-}
-
 /// Values of the registers with alerts.
 fn encode_alerts(group: &PlannedGroup, state: &GroupState) -> Vec<Bytes> {
     let mut alerts = Vec::new();
-    for ((identity, number), rule) in names(group).into_iter().zip(&state.rules) {
+    for ((identity, number), rule) in group.identities().into_iter().zip(&state.rules) {
         let fails = rule.health == Health::Err;
         for piece in 0..rule.pieces() {
             for (labels, alert) in rule.piece(piece).iter() {
@@ -176,7 +195,7 @@ fn decode<'v>(
 ) -> Result<GroupState, Error> {
     let mut r = reader(head)?;
     let (evaluated_ms, alerts_from_ms) = (r.ivarint("evaluation time")?, r.ivarint("first time of alerts")?);
-    let names = names(group);
+    let names: BTreeMap<(u64, u64), usize> = group.identities().into_iter().zip(0..).collect();
     let mut rules = vec![RuleState::default(); names.len()];
     for _ in 0..r.count(4, "registers")? {
         let at = r.position();
@@ -185,7 +204,7 @@ fn decode<'v>(
         while !r.is_empty() {
             let name = (r.u64("rule of an alert")?, r.uvarint("number of a rule")?);
             let (labels, alert) = read_alert(&mut r)?;
-            if let Some(rule) = names.iter().position(|known| *known == name) {
+            if let Some(&rule) = names.get(&name) {
                 rules[rule].alerts.insert(labels, alert);
             }
         }

@@ -9,7 +9,7 @@ use tonic::Status;
 use trine_query::aside;
 use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup};
-use trine_query::rules::status::{GroupStatus, Health, RuleStates};
+use trine_query::rules::status::{GroupStatus, RuleStates};
 use trine_store::fair::Report;
 
 use super::Ruler;
@@ -111,13 +111,11 @@ impl Shown {
         Arc::strong_count(&self.sending) - 1
     }
 
-    pub(super) fn count(&self, state: &GroupState, last: Last) {
+    pub(super) fn count(&self, state: &GroupState, failures: usize, last: Last) {
         self.evaluations.fetch_add(1, Ordering::Relaxed);
-        let rules = &state.rules;
-        let failures = rules.iter().filter(|rule| rule.health == Health::Err).count();
         let mut counts = self.counts();
         counts.iterations += 1;
-        counts.evaluations += rules.len() as u64;
+        counts.evaluations += state.rules.len() as u64;
         counts.failures += failures as u64;
         counts.last = last;
         counts.evaluated_ms = state.evaluated_ms;

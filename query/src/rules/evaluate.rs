@@ -177,8 +177,10 @@ impl PlannedGroup {
         out
     }
 
-    /// Hashes by which rules are recognised in another version of the group: of kind, name and labels.
-    pub fn identities(&self) -> Vec<u64> {
+    /// Names by which rules are recognised in another version of the group: a hash of kind, name and labels, and a number
+    /// for rules with the same hash.
+    pub fn identities(&self) -> Vec<(u64, u64)> {
+        let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
         let identity = |rule: &Rule| {
             let labels: BTreeMap<&str, &str> = self.labels_of(rule).collect();
             let mut bytes = vec![u8::from(matches!(rule.kind, Kind::Alert(_)))];
@@ -186,7 +188,8 @@ impl PlannedGroup {
             for text in labels.into_iter().flat_map(|(name, value)| [name, value]) {
                 put_bytes(&mut bytes, text.as_bytes());
             }
-            xxhash_rust::xxh64::xxh64(&bytes, 0)
+            let hash = xxhash_rust::xxh64::xxh64(&bytes, 0);
+            (hash, *seen.entry(hash).and_modify(|number| *number += 1).or_insert(0))
         };
         self.group.rules.iter().map(identity).collect()
     }
@@ -194,14 +197,11 @@ impl PlannedGroup {
     /// The state that `before`, an earlier version of the group, has left. Rules of the same name and labels continue. The
     /// series of the others end with the next evaluation.
     pub fn continued(&self, before: &Self, state: &GroupState) -> GroupState {
-        let mut left: Vec<(u64, &RuleState)> = before.identities().into_iter().zip(&state.rules).collect();
-        let mut rules: Vec<RuleState> = Vec::with_capacity(self.group.rules.len());
-        for wanted in self.identities() {
-            let known = left.iter().position(|(identity, _)| *identity == wanted);
-            rules.push(known.map(|known| left.remove(known).1.clone()).unwrap_or_default());
-        }
+        let mut left: BTreeMap<(u64, u64), &RuleState> = before.identities().into_iter().zip(&state.rules).collect();
+        let known = self.identities().into_iter().map(|identity| left.remove(&identity));
+        let mut rules: Vec<RuleState> = known.map(|rule| rule.cloned().unwrap_or_default()).collect();
         if let Some(first) = rules.first_mut() {
-            first.written.extend(left.into_iter().flat_map(|(_, state)| state.written.iter().cloned()));
+            first.written.extend(left.into_values().flat_map(|state| state.written.iter().cloned()));
         }
         GroupState { evaluated_ms: state.evaluated_ms, rules, alerts_from_ms: state.alerts_from_ms }
     }
@@ -403,7 +403,12 @@ impl PlannedGroup {
 fn alerting(alert: &Alert, state: &RuleState) -> AlertingStatus {
     let active = state.alerts.iter().filter(|(_, alert)| alert.resolved_ms.is_none());
     let alerts: Vec<_> = active.map(|(labels, alert)| alert.status(labels)).collect();
-    let furthest = alerts.iter().map(|alert| alert.state).max().unwrap_or(super::status::AlertState::Inactive);
+    let furthest = alerts
+        .iter()
+        .map(|alert| alert.state)
+        .max()
+        .or(state.packed.furthest())
+        .unwrap_or(super::status::AlertState::Inactive);
     AlertingStatus {
         state: (state.health != Health::Unknown).then_some(furthest),
         for_ms: alert.for_ms,

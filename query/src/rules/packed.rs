@@ -9,6 +9,7 @@ use trine_store::model::Labels;
 use trine_store::tsdb::{pack, unpack};
 
 use super::alerts::{ActiveAlert, Alerts};
+use super::status::AlertState;
 
 /// Bytes of the alerts that are unpacked at a time.
 const PIECE_BYTES: usize = 64 << 10;
@@ -18,6 +19,7 @@ const PIECE_BYTES: usize = 64 << 10;
 pub struct Packed {
     pieces: Vec<Arc<[u8]>>,
     count: usize,
+    furthest: Option<AlertState>,
 }
 
 impl Packed {
@@ -30,6 +32,7 @@ impl Packed {
             alert.is_sent = !alert.is_dormant();
             put_alert(&mut raw, &labels, &alert, true);
             self.count += 1;
+            self.furthest = self.furthest.max(Some(alert.state()));
             if raw.len() >= PIECE_BYTES || active.peek().is_none() {
                 let mut piece = Vec::new();
                 pack(&raw, &mut piece);
@@ -41,6 +44,11 @@ impl Packed {
 
     pub(super) fn count(&self) -> usize {
         self.count
+    }
+
+    /// The state of the rule, which must not look inactive while its alerts fire.
+    pub(super) fn furthest(&self) -> Option<AlertState> {
+        self.furthest
     }
 
     pub(super) fn bytes(&self) -> u64 {

@@ -20,6 +20,8 @@ const INTERVALS_UNTIL_END: i64 = 4;
 
 /// Unanswered batches of a small group from which on it leaves the retries to the queues.
 const UNANSWERED_MAX: usize = 8;
+/// So few alerts do not wait behind a storm of their own tenant. The queue keeps half of its room for them.
+const UNPACED_ALERTS_MAX: usize = 32;
 
 /// Alert in a request: position of its rule, labels, time of its last change.
 type Sent = (usize, Labels, Option<i64>);
@@ -102,8 +104,10 @@ impl<G: RuleEnv> Drive<G> {
                 }
             }
         }
-        if !batch.is_empty() {
+        if batch.len() > UNPACED_ALERTS_MAX {
             self.env.room_to_send(&self.key.tenant, deadline).await;
+        }
+        if !batch.is_empty() {
             self.send_batch(batch);
         }
     }
@@ -131,6 +135,19 @@ impl<G: RuleEnv> Drive<G> {
         }
         *last_ms = now_ms;
         self.send_firing(state).await
+    }
+
+    /// Repeats the firing alerts during a long evaluation or wait for a place. The Alertmanagers would resolve them.
+    /// Never returns.
+    pub(super) async fn keep_alive<T>(&self, state: &GroupState) -> T {
+        loop {
+            // In two halves, because one jump of the clock is no long wait.
+            for _ in 0..2 {
+                self.env.reach(self.env.now_ms() + RESEND_MS / 2).await;
+            }
+            // A busy node may miss one confirmation. That must not cost the evaluation.
+            self.send_firing(state).await.unwrap_or_default();
+        }
     }
 
     /// Sends the firing alerts, and the ends that an Alertmanager has not accepted.

@@ -292,3 +292,19 @@ async fn bad_alerts_of_one_tenant_do_not_hold_up_another() {
     assert_eq!(names(&server.next().await).len(), BATCH_ALERTS_MAX);
     assert_eq!(names(&server.next().await), ["good"]);
 }
+
+#[tokio::test]
+async fn alerts_that_wait_for_room_all_pass_a_small_queue() {
+    let server = accepting();
+    let notifier = Notifier::new(QueueLimits { alerts: 40, ..QueueLimits::default() });
+    let config = AlertingConfig { alertmanagers: vec![group(&[server.address])], ..AlertingConfig::default() };
+    notifier.apply(&Labels::new(), &config).unwrap();
+    let mut deliveries = Vec::new();
+    for batch in 0..30 {
+        notifier.room("", Instant::now() + PATIENCE).await;
+        deliveries.push(notifier.send((0..20).map(|number| alert(&format!("{batch}-{number}"), 1)).collect()));
+    }
+    for delivery in deliveries {
+        assert_eq!(delivery.wait(PATIENCE).await, [true; 20], "{:?}", notifier.counts());
+    }
+}

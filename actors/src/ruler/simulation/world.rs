@@ -18,7 +18,7 @@ use trine_query::rules::evaluate::{Evaluation, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
-use trine_store::fair::Pool;
+use trine_store::fair::{Limit, Pool};
 use trine_store::model::{Labels, Slot};
 
 use crate::context::registers::{Register, RegisterChange, RegisterError};
@@ -66,6 +66,9 @@ pub(super) struct World {
     pub(super) shards: [Arc<Overlay>; 2],
     pub(super) missing: [bool; 2],
     pub(super) fails_writes: bool,
+    /// Whether the shards refuse all results for lack of memory.
+    pub(super) is_busy: bool,
+    pub(super) state_pool: Pool,
     pub(super) is_alertmanager_away: bool,
     pub(super) stored: BTreeMap<(Labels, i64), u64>,
     /// Time of the newest result.
@@ -175,8 +178,12 @@ impl RuleEnv for Node {
         None
     }
 
-    fn state_pool(&self) -> Option<&Pool> {
-        None
+    fn state_pool(&self) -> Pool {
+        self.world().state_pool.clone()
+    }
+
+    fn registers_pool(&self, _shard: u32) -> Pool {
+        Pool::new(crate::ruler::share::LIMIT)
     }
 
     async fn room_to_send(&self, _tenant: &str, _deadline: Instant) {}
@@ -225,6 +232,9 @@ impl RuleEnv for Node {
 
     async fn store(&self, evaluation: &Evaluation, _changes: &Changes<'_>) -> Result<Refusals, WriteError> {
         turn().await;
+        if self.world().is_busy {
+            return Err(WriteError::Busy { what: "a shard".to_owned(), retry_after: Duration::ZERO });
+        }
         let is_lost = {
             let mut world = self.world();
             let is_lost = world.fails_writes || world.rng.random_bool(0.02);
@@ -314,6 +324,8 @@ impl World {
             shards,
             missing: [false; 2],
             fails_writes: false,
+            is_busy: false,
+            state_pool: Pool::new(Limit { capacity: 1 << 20, reserve: 1 << 20 }),
             is_alertmanager_away: false,
             stored: BTreeMap::new(),
             newest_ms: 0,

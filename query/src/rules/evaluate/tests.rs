@@ -126,5 +126,6 @@ async fn the_largest_tenant_yields_its_memory_and_its_alerts_go_on() {
     };
     let large = evaluate(&large, 2_000, 2_000).await;
     assert_eq!(firing(&large), (Health::Err, 2_000));
+    assert_eq!(alerting(&Alert::default(), &large.rules[0]).state.unwrap().text(), "firing");
     assert_eq!(firing(&evaluate(&large, 100, 3_000).await), (Health::Ok, 100), "a result that fits ends the yield");
 }

@@ -109,3 +109,46 @@ async fn a_rule_shows_that_its_results_are_refused_and_its_alerts_are_sent() {
     set_limit(1_000).await;
     until_errors(http, "a", 3, |errors| errors.iter().all(String::is_empty)).await;
 }
+
+/// Waits until a counter of rules is above zero for a group. Returns all metrics of the node.
+async fn until_counted(http: &Http, name: &str) -> String {
+    until(name, TIMEOUT, || async {
+        let page = http.get("/metrics", &[]).await.text();
+        if is_counted(&page, name) { Ok(page) } else { Err(page) }
+    })
+    .await
+}
+
+fn is_counted(page: &str, name: &str) -> bool {
+    let values = page.lines().filter(|line| line.starts_with(name)).filter_map(|line| line.rsplit_once(' '));
+    values.map(|(_, value)| value.parse::<f64>().unwrap()).sum::<f64>() > 0.0
+}
+
+#[tokio::test]
+async fn groups_at_one_millisecond_skip_times_and_let_another_tenant_alert() {
+    let (cluster, alertmanager) = start().await;
+    let http = &cluster.http;
+    for number in 0..20 {
+        let name = format!("fast{number}");
+        let group = json!({"name": name, "interval": "1ms", "rules": [{"record": name, "expr": "absent(down)"}]});
+        post(http, "busy", "/config/v1/rules/ns", group).await;
+    }
+    until_counted(http, "prometheus_rule_group_iterations_missed_total").await;
+    write_pods(http, "quiet").await;
+    let group = json!({"name": "g", "interval": "5s", "rules": [{"alert": "Down", "expr": "down"}]});
+    post(http, "quiet", "/config/v1/rules/ns", group).await;
+    until_sent(&alertmanager).await;
+}
+
+#[tokio::test]
+async fn two_values_for_one_series_are_an_error_but_no_failed_evaluation() {
+    let (cluster, _alertmanager) = start().await;
+    let http = &cluster.http;
+    let rules = [("same", 1), ("same", 1), ("other", 1), ("other", 2)]
+        .map(|(name, value)| json!({"record": name, "expr": format!("vector({value})")}));
+    post(http, "a", "/config/v1/rules/ns", json!({"name": "g", "interval": "1s", "rules": rules})).await;
+    let errors = until_errors(http, "a", 4, |errors| errors[3].contains("other values")).await;
+    assert_eq!(errors[..2], ["", ""]);
+    let page = until_counted(http, "prometheus_rule_evaluations_total").await;
+    assert!(!is_counted(&page, "prometheus_rule_evaluation_failures_total"), "{page}");
+}
