@@ -239,7 +239,7 @@ impl<G: RuleEnv> Drive<G> {
         let failures = state.rules.iter().filter(|rule| rule.error.is_some()).count();
         // An earlier owner or version of the group may have stored the results of the first time.
         if self.shown.counts().iterations > 0 {
-            refusals.into_conflicts().show(&self.key.tenant, state);
+            refusals.show_conflicts(&self.key.tenant, state);
         }
         failures
     }

@@ -1,5 +1,5 @@
 //! Results that the shards have left out, and the rules that they belong to.
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use tracing::warn;
 use trine_query::rules::bulk::in_bulk;
@@ -9,6 +9,7 @@ use trine_store::model::{STALE_NAN_BITS, Signal};
 use trine_store::part::PartRef;
 use trine_store::shard::{OverLimit, PartOutcome};
 
+const NOT_STORED: &str = "some results are not stored, because";
 const EXPIRED: &str = "the tenant's data of their time has expired already";
 const CONFLICT: &str =
     "their series have other values at that time; give the rules that write them different names or labels";
@@ -20,7 +21,7 @@ pub(super) struct Refusals {
     /// Position of the reason, by hash of the series.
     series: HashMap<u64, usize>,
     /// Hashes of series that have another value. An earlier owner of the group may have stored it.
-    conflicts: Vec<u64>,
+    conflicts: HashSet<u64>,
 }
 
 impl Refusals {
@@ -46,18 +47,25 @@ impl Refusals {
         self.conflicts.extend(values.filter_map(|conflict| hash_at(&conflict.series)));
     }
 
-    /// Only the series with another value, as refused ones.
-    pub(super) fn into_conflicts(self) -> Self {
-        let mut refusals = Self::default();
-        if !self.conflicts.is_empty() {
-            refusals.add(CONFLICT, self.conflicts.into_iter());
+    /// Gives the last rule that writes a series with another value that error. The first value of a time is stored.
+    pub(super) fn show_conflicts(mut self, tenant: &str, state: &mut GroupState) {
+        if self.conflicts.is_empty() {
+            return;
         }
-        refusals
+        in_bulk(state.items(), || {
+            for rule in state.rules.iter_mut().rev().filter(|rule| rule.error.is_none()) {
+                let hashes = rule.written.iter().map(|labels| key_hash(tenant, labels.as_bytes()));
+                let lost = hashes.filter(|hash| self.conflicts.remove(hash)).count();
+                if lost > 0 {
+                    rule.fail(format!("{NOT_STORED} {CONFLICT}"));
+                }
+            }
+        });
     }
 
     fn add(&mut self, reason: &str, hashes: impl Iterator<Item = u64>) {
         let position = self.reasons.len();
-        self.reasons.push(format!("some results are not stored, because {reason}"));
+        self.reasons.push(format!("{NOT_STORED} {reason}"));
         self.series.extend(hashes.map(|hash| (hash, position)));
     }
 

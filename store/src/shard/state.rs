@@ -217,7 +217,7 @@ impl ShardState {
                 Ok(Applied::Register(Err(RegisterRefusal::Moved)))
             }
             Entry::Register { change, seen } => {
-                Ok(Applied::Register(self.registers.change(position.index, change, seen)))
+                Ok(Applied::Register(self.registers.change_at(self.level, position.index, change, seen)))
             }
             Entry::AgeStreams(_) if self.level < Level::SECOND => Ok(Applied::Limited),
             Entry::DeleteLines(step) if self.level < step.level() => Ok(Applied::Limited),

@@ -148,7 +148,7 @@ async fn two_values_for_one_series_are_an_error_but_no_failed_evaluation() {
         .map(|(name, value)| json!({"record": name, "expr": format!("vector({value})")}));
     post(http, "a", "/config/v1/rules/ns", json!({"name": "g", "interval": "1s", "rules": rules})).await;
     let errors = until_errors(http, "a", 4, |errors| errors[3].contains("other values")).await;
-    assert_eq!(errors[..2], ["", ""]);
+    assert_eq!(errors[..3], ["", "", ""]);
     let page = until_counted(http, "prometheus_rule_evaluations_total").await;
     assert!(!is_counted(&page, "prometheus_rule_evaluation_failures_total"), "{page}");
 }
