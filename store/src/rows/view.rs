@@ -359,7 +359,7 @@ enum Merge {
 pub struct Scan(Merge);
 
 impl Scan {
-    /// The next rows in the scan's order, or `None` at the end. Of traces: the wanted spans of one or more whole traces.
+    /// The next rows in the scan's order, or `None` at the end. Of traces: the wanted spans of one trace after the other.
     pub fn next_batch(&mut self) -> Result<Option<RowBatch>> {
         match &mut self.0 {
             Merge::Logs(merge) => merge.next_batch(),

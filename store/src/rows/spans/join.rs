@@ -11,6 +11,9 @@ use crate::rows::row::{Row, RowBatch, ValueRef};
 /// A span: the rank of its piece in log order, the piece, and the row.
 type Found = (usize, Arc<Piece>, u32);
 
+/// The lists keep room for this many spans after a large trace.
+const KEPT_SPANS_MAX: usize = 1 << 16;
+
 /// Joins one trace after the other.
 #[derive(Debug, Default)]
 pub(crate) struct Joining {
@@ -36,6 +39,7 @@ impl Joining {
         self.found.sort_by_key(|(_, piece, row)| piece.time_ns(*row));
         let mut batch = RowBatch { pieces: Vec::new(), rows: Vec::with_capacity(self.found.len()) };
         self.found.drain(..).for_each(|(_, piece, row)| batch.push(&piece, row));
+        self.found.shrink_to(KEPT_SPANS_MAX);
         Ok(batch)
     }
 
@@ -64,6 +68,8 @@ impl Joining {
             same_id.sort_unstable();
             repeats.extend(same_id.windows(2).filter(|pair| pair[0].1 == pair[1].1).map(|pair| pair[1].2));
         }
+        self.keys.clear();
+        self.keys.shrink_to(KEPT_SPANS_MAX);
         self.repeated += repeats.len() as u64;
         repeats.sort_unstable();
         let mut positions = 0..;

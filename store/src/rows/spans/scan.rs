@@ -7,6 +7,7 @@ use super::by_start::StartMerge;
 use super::source::SpanSource;
 use crate::rows::error::Result;
 use crate::rows::format::Version;
+use crate::rows::piece::Piece;
 use crate::rows::reading::Reading;
 use crate::rows::row::{RowBatch, TraceRows};
 use crate::rows::scan::{RowScan, ScanStats};
@@ -18,6 +19,9 @@ pub struct TraceScan {
     order: Order,
     reading: Arc<Reading>,
     rows: u64,
+    /// The spans to come of a trace with many pieces, the next one last. A piece decodes its columns at their first use
+    /// and closes with its last span, so the attributes of the trace are never in memory at once.
+    rest: Vec<(Arc<Piece>, u32)>,
 }
 
 #[derive(Debug)]
@@ -36,7 +40,7 @@ impl TraceScan {
                 Order::Start(StartMerge::new(sources, scan.expired_ns, reading.clone())?)
             }
         };
-        Ok(Self { scan, order, reading, rows: 0 })
+        Ok(Self { scan, order, reading, rows: 0, rest: Vec::new() })
     }
 
     /// The next trace with a span that starts in the time range, or `None` at the end.
@@ -54,11 +58,22 @@ impl TraceScan {
         }
     }
 
-    /// The spans in the time range of one or more traces.
+    /// The spans in the time range of one or more traces. A trace with many pieces takes several batches.
     pub(in crate::rows) fn next_batch(&mut self) -> Result<Option<RowBatch>> {
         let mut batch = RowBatch::default();
         while batch.len() < self.scan.batch_rows_max.max(1) && batch.pieces.len() < BATCH_PIECES_MAX {
+            if let Some((piece, row)) = self.rest.pop() {
+                batch.push(&piece, row);
+                continue;
+            }
+            self.rest.shrink_to_fit();
             let Some(trace) = self.next_trace()? else { break };
+            if trace.rows.pieces.len() > BATCH_PIECES_MAX {
+                let RowBatch { pieces, rows } = trace.rows;
+                self.rest = rows.iter().rev().map(|&(piece, row)| (pieces[piece as usize].clone(), row)).collect();
+                self.rest.retain(|(piece, row)| self.scan.overlaps((piece.time_ns(*row), piece.time_ns(*row))));
+                continue;
+            }
             for &(piece, row) in &trace.rows.rows {
                 let piece = &trace.rows.pieces[piece as usize];
                 if self.is_in_range(piece.time_ns(row)) {

@@ -1,11 +1,11 @@
-//! Compares the summaries of a block in the cache with its spans.
+//! Compares the summaries of a block in the cache with its spans, and measures a merge.
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::block_cache::BlockCache;
 use crate::level::Level;
-use crate::memory::Account;
+use crate::memory::{Account, QueryMemory};
 use crate::model::{AttrsBuilder, Scope, Signal, Value, intrinsic};
 use crate::part::{PartRef, RowsPartBuilder};
 use crate::rows::{AttrCondition, AttrTest, Block, HeadConfig, RowScan, RowsHead, RowsView, seal};
@@ -29,6 +29,10 @@ fn view() -> RowsView {
         let attrs = [(Scope::Intrinsic, intrinsic::TRACE_ID, &id), (Scope::Record, "path", &path)];
         part.row(stream, i64::from(n), b"", attrs.into_iter());
     }
+    sealed(part)
+}
+
+fn sealed(part: RowsPartBuilder) -> RowsView {
     let part = part.finish();
     let part = PartRef::decode(&part).unwrap();
     let tenant: Arc<str> = Arc::from("t");
@@ -81,4 +85,33 @@ fn a_search_for_a_rare_text_lets_later_ones_skip_granules() {
     assert!([3, 7, 12].iter().all(|n| few.contains(n)) && !few.contains(&4) && few.len() < 6, "{few:?}");
     assert_eq!(opened(&[("path", "/7"), ("other", "/7")]).len(), SERVICES.len());
     assert_eq!(opened(&[]).len(), SERVICES.len());
+}
+
+#[test]
+fn a_merge_holds_few_attributes_of_a_large_trace() {
+    const SPANS: i64 = 400;
+    let mut part = RowsPartBuilder::new(Signal::Traces, "t");
+    let stream = part.stream(0, AttrsBuilder::default().build().as_bytes());
+    let trace = Value::Bytes(vec![7; 16]);
+    for n in (1..=SPANS).rev() {
+        let id = Value::Bytes(n.to_be_bytes().to_vec());
+        let text = Value::Str(format!("{n:020000}"));
+        let attrs = [
+            (Scope::Intrinsic, intrinsic::TRACE_ID, &trace),
+            (Scope::Intrinsic, intrinsic::SPAN_ID, &id),
+            (Scope::Record, "text", &text),
+        ];
+        part.row(stream, n, b"", attrs.into_iter());
+    }
+    let memory = QueryMemory::new(1 << 30, 1 << 30).account();
+    let mut scan = sealed(part).scan(&RowScan { memory: memory.clone(), ..RowScan::new("t", 2, 999) }).unwrap();
+    let mut times = Vec::new();
+    while let Some(batch) = scan.next_batch().unwrap() {
+        for row in batch.rows() {
+            assert_eq!(row.attrs().unwrap().len(), 3);
+            times.push(row.time_ns());
+        }
+        assert!(memory.held_bytes() < 6_000_000, "{} bytes after {} spans", memory.held_bytes(), times.len());
+    }
+    assert_eq!(times, Vec::from_iter(2..=SPANS));
 }
