@@ -22,6 +22,7 @@ pub mod parser;
 mod precise;
 mod print;
 mod scalar;
+mod some_groups;
 mod source;
 mod table;
 mod trace;
@@ -35,7 +36,7 @@ mod tests;
 pub use engine::{
     Exemplar, INTRINSIC_TAGS, MetricsAnswer, MetricsRequest, MetricsSeries, OnSlice, count_trace, first_series,
     metrics, metrics_in_slices, search, search_in_slices, tag_values, tag_values_v1, tags, tags_v1, trace_by_id,
-    trace_with_filter,
+    trace_slice, trace_with_filter,
 };
 pub use filter::{Around, FilteredTrace, TraceFilter};
 pub use filters::refuse_filters;

@@ -50,7 +50,7 @@ fn matrix(mut answer: Answer, range: Range, mut all: Vec<MatrixSeries>) -> Answe
 pub(super) async fn traceql(arguments: &Arguments<'_>, is_range: bool) -> Result<Answer, ApiError> {
     let range = arguments.range()?;
     let call = arguments.request(range, &[("q", arguments.text("query"))]);
-    let (_, mut found) = tempo::metrics::run(&call, &call.context(None), is_range).await?;
+    let (_, mut found) = tempo::metrics::run(&call, &call.context(None), is_range, false).await?;
     let mut answer = Answer::new(&found.completeness.warnings());
     if found.truncated {
         answer.lacks("series beyond the limit of a query; group by fewer values");

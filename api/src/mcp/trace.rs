@@ -1,6 +1,6 @@
 //! The tool that shows one trace.
 use serde_json::{Value, json};
-use trine_query::stop::off_thread;
+use trine_query::stop::{Stop, off_thread};
 use trine_query::traceql::{self, SpanRow};
 use trine_store::model::events::{decode_events, decode_links};
 use trine_store::model::{Attr, Scope, Value as Attribute, intrinsic};
@@ -31,27 +31,32 @@ pub(super) async fn get(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
             None => ApiError::NotFound("no trace has this id; find one with traceql-search".to_owned()),
         });
     }
+    let tree_held = ctx.memory.charge((found.spans.len() * NODE_BYTES) as u64).map_err(trine_query::Error::from)?;
+    let stop = Stop::at(ctx.deadline);
     let summary = off_thread(&ctx, move || {
-        let _held = (found.held, ctx.memory.charge((found.spans.len() * NODE_BYTES) as u64)?);
-        Ok(summarise(Answer::new(&warnings), &found.spans, found.spans_total as usize))
+        let _held = (found.held, tree_held);
+        let nodes = tree::build(&found.spans, &stop)?;
+        Ok(summarise(Answer::new(&warnings), &found.spans, &nodes, found.spans_total as usize))
     });
     Ok(summary.await?)
 }
 
 /// Takes at least one span, sorted by start. They may be a part of a trace with `total` spans.
-fn summarise(mut answer: Answer, spans: &[SpanRow], total: usize) -> Answer {
-    let nodes = tree::build(spans);
+fn summarise(mut answer: Answer, spans: &[SpanRow], nodes: &[Node], total: usize) -> Answer {
+    let is_whole = spans.len() == total;
     let start_ns = spans[0].time_ns;
     answer.set("start", time_ns(start_ns));
-    answer.set("duration_ms", spans.iter().map(|span| span.end_ns().saturating_sub(start_ns)).max().map(milliseconds));
+    let [duration, failed] =
+        if is_whole { ["duration_ms", "spans_failed"] } else { ["duration_ms_at_least", "spans_failed_at_least"] };
+    answer.set(duration, spans.iter().map(|span| span.end_ns().saturating_sub(start_ns)).max().map(milliseconds));
     answer.set("spans_total", total);
-    answer.set("spans_failed", nodes.iter().filter(|node| node.has_failed).count());
+    answer.set(failed, nodes.iter().filter(|node| node.has_failed).count());
     // Each resource is listed once, and its first span pays for it.
-    let ranked = tree::rank(&nodes);
+    let ranked = tree::rank(nodes);
     let mut known: Vec<Vec<&Attr>> = Vec::new();
     let chosen = answer.fitting(ranked.iter().enumerate().map(|(rank, &index)| {
         let span = &spans[index];
-        let mut item = outline(span, &nodes[index], start_ns);
+        let mut item = outline(span, &nodes[index], start_ns, is_whole);
         let resource: Vec<&Attr> = span.stream.attrs.iter().filter(|attr| attr.scope == Scope::Resource).collect();
         let number = known.iter().position(|other| *other == resource);
         item["resource"] = number.unwrap_or(known.len()).into();
@@ -77,12 +82,13 @@ fn summarise(mut answer: Answer, spans: &[SpanRow], total: usize) -> Answer {
     answer
 }
 
-fn outline(span: &SpanRow, node: &Node, start_ns: i64) -> Value {
+fn outline(span: &SpanRow, node: &Node, start_ns: i64, is_whole: bool) -> Value {
     let error = node.has_failed.then(|| match span.intrinsic(intrinsic::STATUS_MESSAGE) {
         Some(Attribute::Str(message)) if !message.is_empty() => text(message),
         _ => json!(true),
     });
-    let has_children = !node.children.is_empty();
+    // A part lacks children, so their number and the time without them would be wrong.
+    let has_children = is_whole && !node.children.is_empty();
     json!({
         "depth": node.depth,
         "id": hex::encode(span.span_id()),

@@ -2,6 +2,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
+use trine_query::stop::Stop;
 use trine_query::traceql::SpanRow;
 
 const STATUS_ERROR: i64 = 2;
@@ -24,21 +25,25 @@ pub(super) struct Node {
 }
 
 /// Links spans that are sorted by their start.
-pub(super) fn build(spans: &[SpanRow]) -> Vec<Node> {
+pub(super) fn build(spans: &[SpanRow], stop: &Stop) -> trine_query::Result<Vec<Node>> {
+    let check = |index: usize| if index.is_multiple_of(4096) { stop.check() } else { Ok(()) };
     let by_id: HashMap<&[u8], usize> = spans.iter().map(SpanRow::span_id).zip(0..).collect();
     let mut nodes = vec![Node::default(); spans.len()];
     for (index, span) in spans.iter().enumerate() {
+        check(index)?;
         if let Some(&parent) = by_id.get(span.parent_span_id()) {
             nodes[index].parent = Some(parent);
             nodes[parent].children.push(index);
         }
     }
-    for (node, span) in nodes.iter_mut().zip(spans) {
+    for (index, (node, span)) in nodes.iter_mut().zip(spans).enumerate() {
+        check(index)?;
         node.has_failed = span.status_code() == STATUS_ERROR;
         node.self_ns = self_ns(span, node.children.iter().map(|child| &spans[*child]));
     }
     walk(&mut nodes);
-    nodes
+    stop.check()?;
+    Ok(nodes)
 }
 
 fn self_ns<'a>(span: &SpanRow, children: impl Iterator<Item = &'a SpanRow>) -> i64 {

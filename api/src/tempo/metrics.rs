@@ -160,11 +160,12 @@ pub(super) async fn instant(call: Call) -> Outcome {
     answer(call, false).await
 }
 
-/// Runs a query under the tenant's limits.
+/// Runs a query under the tenant's limits. `is_rendered` says that the text of all series must fit, too.
 pub(crate) async fn run(
     call: &Call,
     ctx: &QueryContext,
     is_range: bool,
+    is_rendered: bool,
 ) -> Result<(MetricsRequest, MetricsAnswer), ApiError> {
     let asked = Asked::of_url(&call.params, call.api.now_ns(), is_range)?;
     let request = asked.request(call.api.limits_of(&call.tenant).traces_metrics_range_ms)?;
@@ -172,7 +173,10 @@ pub(crate) async fn run(
     let mut watched = Watched::span_metrics(&ctx.tenant, &request, call.api.config().slow_query_ms);
     let scatter = call.scatter();
     let outcome = traceql::metrics(&scatter, ctx, &request).await;
-    let mut answer = or_first_series(outcome, &scatter, ctx, &request).await?;
+    let mut answer = match outcome {
+        Ok(answer) if !is_rendered => answer,
+        outcome => or_first_series(outcome, &scatter, ctx, &request).await?,
+    };
     let end_ns = request.start_ns.saturating_add(request.step_ns.saturating_mul(request.count.into()));
     call.note_dropped(&request.query, (request.start_ns, end_ns), &mut answer.completeness);
     answer.completeness.notes.extend(kept::uncounted(&call.api, &call.tenant, Signal::Traces, request.start_ns));
@@ -199,7 +203,7 @@ pub(super) async fn or_first_series(
 
 async fn answer(call: Call, is_range: bool) -> Outcome {
     let ctx = call.context(None);
-    let (request, mut answer) = run(&call, &ctx, is_range).await?;
+    let (request, mut answer) = run(&call, &ctx, is_range, true).await?;
     let rendering = search::rendering(&ctx, answer.held.as_deref())?;
     let completeness = answer.completeness.clone();
     let reply = search::render(&ctx, Accept::Json, answer.held.take(), move || {

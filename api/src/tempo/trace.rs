@@ -1,4 +1,6 @@
 //! Trace by id, in both versions.
+use std::num::NonZeroU32;
+
 use http::StatusCode;
 use prost::Message as _;
 use trine_query::scatter::QueryContext;
@@ -63,10 +65,16 @@ async fn find(call: &Call, ctx: &QueryContext, filter: &str) -> Result<TraceAnsw
         let text = format!("http parameter start must be before end. received start={start} end={end}");
         return Err(ApiError::BadRequest(text));
     }
+    if let Some(text) = call.params.get("trine_slice") {
+        let wrong =
+            |_| ApiError::BadRequest(format!("invalid trine_slice {text:?}: give a number from 1 to {}", u32::MAX));
+        let slice = text.parse::<NonZeroU32>().map_err(wrong)?;
+        return Ok(traceql::trace_slice(&call.scatter_with_kept(), ctx, id, slice).await?);
+    }
     let answer = traceql::trace_with_filter(&call.scatter_with_kept(), ctx, id, filter).await?;
     if ctx.strict && answer.part.is_some() {
         return Err(ApiError::Limit(format!(
-            "trace {} has {} spans, which exceed the memory of a query; give the nodes more memory, or ask without X-Trine-Strict for a part",
+            "trace {} has {} spans, which exceed the memory of a query; get it with `trine export`, or ask without X-Trine-Strict for a part",
             hex::encode(id),
             answer.spans_total
         )));

@@ -12,6 +12,7 @@ use trine_protocol::text::plural::counted;
 use super::Range;
 use super::destination::Destination;
 use super::job::Job;
+use crate::client::Failure;
 use crate::client::remote::Remote;
 use crate::error::Error;
 use crate::export::ExportFlags;
@@ -65,24 +66,39 @@ pub(super) async fn export(flags: &ExportFlags, output: &Path, job: &mut Job) ->
             return Err(unread(window.range, flaw));
         }
         let mut reads = pin!(lookup.traces(queue.due(window, range, &mut position)));
-        while let Some((listed, trace)) = reads.try_next().await? {
+        while let Some((listed, mut trace)) = reads.try_next().await? {
+            let failed = |flaw: Failure| unread(listed.times(), format_args!("trace {}: {flaw}", listed.id));
             // In a cluster, only a trace that has expired since the search is empty.
             let lost =
                 (trace.spans.is_empty() && !search.is_trine).then(|| lookup.remote.incomplete("it has no spans"));
-            if let Some(flaw) = trace.flaw.or(lost) {
-                return Err(unread(listed.times(), format_args!("trace {}: {flaw}", listed.id)));
+            let mut slices = match trace.flaw.take().or(lost) {
+                Some(flaw) if search.is_trine && flaw.is_about_query() => vec![1],
+                Some(flaw) => return Err(failed(flaw)),
+                None => Vec::new(),
+            };
+            let mut spans = 0;
+            let mut has_older_spans = false;
+            loop {
+                let bytes = prost::encoding::bytes::encoded_len_repeated(1, &trace.groups);
+                if !batch.is_empty() && batch.len() + bytes > BATCH_BYTES {
+                    destination.write(std::mem::take(&mut batch)).await?;
+                    position.batches += 1;
+                    // A position lies between two traces, so an interrupted trace begins again.
+                    if spans == 0 {
+                        job.save(&position)?;
+                    }
+                }
+                prost::encoding::bytes::encode_repeated(1, &trace.groups, &mut batch);
+                spans += trace.spans.len() as u64;
+                has_older_spans |= trace.spans.iter().any(|span| span.start_ns < listed.start_ns);
+                let next = lookup.next_slice(&listed.id, &mut slices, BATCH_BYTES).await.map_err(failed)?;
+                let Some(next) = next else { break };
+                trace = next;
             }
-            let bytes = prost::encoding::bytes::encoded_len_repeated(1, &trace.groups);
-            if !batch.is_empty() && batch.len() + bytes > BATCH_BYTES {
-                destination.write(std::mem::take(&mut batch)).await?;
-                position.batches += 1;
-                job.save(&position)?;
-            }
-            prost::encoding::bytes::encode_repeated(1, &trace.groups, &mut batch);
-            position.traces += u64::from(!trace.spans.is_empty());
-            position.spans += trace.spans.len() as u64;
+            position.traces += u64::from(spans > 0);
+            position.spans += spans;
             position.last = Some(listed.key());
-            if queue.exported.len() < EXPORTED_MAX && trace.spans.iter().any(|span| span.start_ns < listed.start_ns) {
+            if queue.exported.len() < EXPORTED_MAX && has_older_spans {
                 queue.exported.insert(listed.id);
             }
             bar.show(position.done(range), "spans");

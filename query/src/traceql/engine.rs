@@ -8,7 +8,7 @@ mod search;
 mod slices;
 mod tags;
 
-pub use lookup::{count_trace, trace_by_id, trace_with_filter};
+pub use lookup::{count_trace, trace_by_id, trace_slice, trace_with_filter};
 pub use metrics::{Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries, first_series, metrics, metrics_in_slices};
 pub(crate) use search::values;
 pub use search::{search, search_in_slices};

@@ -69,7 +69,7 @@ pub(crate) struct Series {
     /// Count for quantiles in the buckets of [`super::precise`].
     #[prost(bool, tag = "7")]
     pub(crate) is_precise: bool,
-    /// Each thread counts only its first series, this many; 0 for all. Nodes before level 4 ignore it.
+    /// Each thread counts only this many groups, or all with 0. Nodes before level 4 ignore it.
     #[prost(uint32, tag = "8")]
     pub(crate) series_max: u32,
 }
@@ -213,6 +213,9 @@ pub(crate) struct LargeOptions {
     /// A filter `{ … }` whose spans come first in a part, or "".
     #[prost(string, tag = "2")]
     pub(crate) filter: String,
+    /// The slice of the trace that a lookup wants, or 0. See [`Self::wants`].
+    #[prost(uint32, tag = "3")]
+    pub(crate) slice: u32,
 }
 
 #[derive(Message)]
@@ -222,6 +225,12 @@ struct Carried {
 }
 
 impl LargeOptions {
+    /// Whether a span is in the slice. Slice 1 has all spans, and the halves of slice n are 2n and 2n + 1.
+    pub(crate) fn wants(&self, span_id: &[u8]) -> bool {
+        let Some(depth) = self.slice.checked_ilog2() else { return true };
+        (xxhash_rust::xxh3::xxh3_64(span_id) | (1 << 63)) >> (63 - depth) == u64::from(self.slice)
+    }
+
     pub(crate) fn read(payload: &[u8]) -> Result<Option<Self>> {
         Ok(Carried::decode(payload).map_err(corrupt)?.options)
     }
@@ -390,8 +399,8 @@ mod tests {
 
     #[test]
     fn the_fields_for_large_traces_have_their_format() {
-        let fixture: &[u8] = b"\x08\x01\x12\x01\x07\xba\x06\x06\x08\x09\x12\x02{}";
-        let options = Some(LargeOptions { lookup_bytes: 9, filter: "{}".to_owned() });
+        let fixture: &[u8] = b"\x08\x01\x12\x01\x07\xba\x06\x08\x08\x09\x12\x02{}\x18\x05";
+        let options = Some(LargeOptions { lookup_bytes: 9, slice: 5, filter: "{}".to_owned() });
         assert_eq!(LargeOptions::read(fixture).unwrap(), options);
         assert_eq!(encode_request(Request::read(fixture).unwrap(), options), fixture);
         let size = SizeMessage { id: vec![7], spans: 3, first_ns: 1, last_ns: 2, is_skipped: true };

@@ -1,5 +1,6 @@
 //! A trace that a query cannot hold. It is read in passes, one piece at a time (ADR 0022).
 mod hit;
+mod listing;
 mod pack;
 mod part;
 
@@ -164,7 +165,7 @@ impl Seen {
     }
 }
 
-fn bytes_in<'r>(row: Row<'r>, key: &str) -> Result<&'r [u8]> {
+pub(crate) fn bytes_in<'r>(row: Row<'r>, key: &str) -> Result<&'r [u8]> {
     Ok(if let Some(ValueRef::Bytes(bytes)) = row.attr(Scope::Intrinsic, key)? { bytes } else { &[] })
 }
 

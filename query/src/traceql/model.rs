@@ -263,12 +263,18 @@ impl TraceHit {
 
 impl SpanSetHit {
     pub(crate) fn weight(&self) -> u64 {
-        let pairs = |attrs: &[(String, Value)]| -> u64 {
-            attrs.iter().map(|(k, v)| (k.len() + value_bytes(v)) as u64 + PAIR_BYTES).sum()
-        };
-        let span = |s: &SpanHit| (s.span_id.len() + s.name.len()) as u64 + pairs(&s.attrs) + SPAN_HIT_BYTES;
-        self.spans.iter().map(span).sum::<u64>() + pairs(&self.attrs) + SET_HIT_BYTES
+        self.spans.iter().map(SpanHit::weight).sum::<u64>() + pairs_weight(&self.attrs) + SET_HIT_BYTES
     }
+}
+
+impl SpanHit {
+    pub(crate) fn weight(&self) -> u64 {
+        (self.span_id.len() + self.name.len()) as u64 + pairs_weight(&self.attrs) + SPAN_HIT_BYTES
+    }
+}
+
+fn pairs_weight(attrs: &[(String, Value)]) -> u64 {
+    attrs.iter().map(|(key, value)| (key.len() + value_bytes(value)) as u64 + PAIR_BYTES).sum()
 }
 
 /// Spans and errors of one service in one trace.

@@ -12,6 +12,8 @@ use crate::client::remote::Remote;
 
 /// Max size of a trace that is read beside others. Tempo's default limit is 5 MB.
 const USUAL_BYTES_MAX: usize = 6 << 20;
+/// A trace is halved into at most this many slices.
+const SLICES_MAX: u32 = 1 << 14;
 
 /// `tempopb.TraceByIDResponse`.
 #[derive(Message)]
@@ -73,11 +75,12 @@ pub(crate) struct Lookup {
 impl Lookup {
     /// Reads traces in their order. An error means that other traces cannot be read either.
     pub(crate) fn traces(&self, listed: Vec<Listed>) -> impl Stream<Item = Result<(Listed, Trace), Failure>> {
-        let first_try = move |listed: Listed| async move { (self.fetch(&listed.id, USUAL_BYTES_MAX).await, listed) };
+        let first_try =
+            move |listed: Listed| async move { (self.fetch(&listed.id, None, USUAL_BYTES_MAX).await, listed) };
         stream::iter(listed).map(first_try).buffered(self.reads).then(move |(found, listed)| async move {
             // Large traces are read one at a time.
             let found = match found {
-                Err(Failure::Incomplete { .. }) => self.fetch(&listed.id, self.bytes_max).await,
+                Err(Failure::Incomplete { .. }) => self.fetch(&listed.id, None, self.bytes_max).await,
                 found => found,
             };
             match found {
@@ -88,8 +91,34 @@ impl Lookup {
         })
     }
 
-    async fn fetch(&self, id: &str, bytes_max: usize) -> Result<Found, Failure> {
+    /// Reads the next slice of a trace that a node cannot send at once, or returns `None` at the end.
+    /// `left` has the slices to read, and begins as `[1]`. A slice that is refused or exceeds `bytes_max` is halved.
+    pub(crate) async fn next_slice(
+        &self,
+        id: &str,
+        left: &mut Vec<u32>,
+        bytes_max: usize,
+    ) -> Result<Option<Trace>, Failure> {
+        while let Some(slice) = left.pop() {
+            let has_halves = slice < SLICES_MAX;
+            match self.fetch(id, Some(slice), if has_halves { bytes_max } else { self.bytes_max }).await {
+                Err(failure)
+                    if has_halves && (failure.is_about_query() || matches!(failure, Failure::Incomplete { .. })) =>
+                {
+                    left.extend([2 * slice + 1, 2 * slice]);
+                }
+                found => {
+                    let mut trace = self.checked(found?);
+                    return trace.flaw.take().map_or(Ok(Some(trace)), Err);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn fetch(&self, id: &str, slice: Option<u32>, bytes_max: usize) -> Result<Found, Failure> {
         let request = self.remote.get(&format!("/api/v2/traces/{id}")).header(ACCEPT, PROTOBUF);
+        let request = if let Some(slice) = slice { request.query(&[("trine_slice", slice)]) } else { request };
         self.remote.fetch(request, bytes_max).await?.protobuf()
     }
 

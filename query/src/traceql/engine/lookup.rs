@@ -1,4 +1,5 @@
 //! Looks one trace up by its id.
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -14,7 +15,7 @@ use crate::traceql::eval::lookup::hex;
 use crate::traceql::fragment::{Ask, Frame, LargeOptions};
 use crate::traceql::large::Seen;
 use crate::traceql::model::{SpanRow, SpanStream, TraceAnswer, TraceSize};
-use crate::traceql::source::{lookup_bytes, lookup_bytes_max, row_bytes, stream_bytes};
+use crate::traceql::source::{lookup_bytes, lookup_bytes_max, row_bytes, stream_bytes, too_large};
 use crate::traceql::trace::deduplicated;
 use crate::traceql::wire;
 use crate::traceql::zipkin::untangle;
@@ -26,20 +27,45 @@ const INLINE_BYTES_MAX: u64 = 128 << 10;
 /// a strict query: see [`TraceAnswer::part`]. A server span that shares its id with a client span, as Zipkin has it, is
 /// given an id of its own below the client's.
 pub async fn trace_by_id(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, id: [u8; 16]) -> Result<TraceAnswer> {
-    trace_with_filter(scatter, ctx, id, "").await
+    // The caller writes no text of all spans, so they get more of the memory.
+    let lookup_bytes = ctx.memory.bytes_max() / 16 * 15;
+    look_up(scatter, ctx, id, LargeOptions { lookup_bytes, ..LargeOptions::default() }).await
 }
 
-/// The same, but a part prefers the spans of a filter `{ … }`. The caller applies the filter.
+/// The same with room for their text. A part prefers the spans of a filter `{ … }`. The caller applies the filter.
 pub async fn trace_with_filter(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
     id: [u8; 16],
     filter: &str,
 ) -> Result<TraceAnswer> {
-    let options = LargeOptions { lookup_bytes: lookup_bytes_max(&ctx.memory), filter: filter.to_owned() };
+    let options = LargeOptions { lookup_bytes: lookup_bytes_max(&ctx.memory), filter: filter.to_owned(), slice: 0 };
+    look_up(scatter, ctx, id, options).await
+}
+
+/// All spans of a slice of a trace, or an error. Slice 1 is the trace, and the halves of slice n are 2n and 2n + 1.
+/// The spans keep the ids that they were sent with, because their parents may be in other slices.
+pub async fn trace_slice(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    id: [u8; 16],
+    slice: NonZeroU32,
+) -> Result<TraceAnswer> {
+    let options =
+        LargeOptions { lookup_bytes: lookup_bytes_max(&ctx.memory), filter: String::new(), slice: slice.get() };
+    let answer = look_up(scatter, ctx, id, options).await?;
+    if answer.part.is_some() { Err(too_large(&ctx.memory)) } else { Ok(answer) }
+}
+
+async fn look_up(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    id: [u8; 16],
+    options: LargeOptions,
+) -> Result<TraceAnswer> {
     let mut frames: Vec<(Frame, Charge)> = Vec::new();
     let mut counted = 0_u64;
-    let mut gathered = gather_with(scatter, ctx, Ask::Trace(id.to_vec()), options, &mut |frame| {
+    let mut gathered = gather_with(scatter, ctx, Ask::Trace(id.to_vec()), options.clone(), &mut |frame| {
         counted = frame.sizes.iter().map(|size| size.spans).fold(counted, u64::max);
         let held = ctx.memory.charge((frame.encoded_len() + size_of_val(&frame.spans[..])) as u64)?;
         frames.push((frame, held));
@@ -48,7 +74,7 @@ pub async fn trace_with_filter(
     .await?;
     let is_small = frames.iter().map(|(_, held)| held.bytes()).sum::<u64>() <= INLINE_BYTES_MAX;
     let (memory, stop) = (ctx.memory.clone(), Stop::at(ctx.deadline));
-    let job = move || merge(frames, &memory, &stop);
+    let job = move || merge(frames, &options, &memory, &stop);
     let Merged { spans, left_out, held } = if is_small { job()? } else { off_thread(ctx, job).await? };
     let spans_total = counted.max(spans.len() as u64 + left_out);
     let part = (counted > 0 || left_out > 0).then(|| {
@@ -91,15 +117,16 @@ struct Merged {
     held: Charge,
 }
 
-fn merge(frames: Vec<(Frame, Charge)>, memory: &Account, stop: &Stop) -> Result<Merged> {
+fn merge(frames: Vec<(Frame, Charge)>, options: &LargeOptions, memory: &Account, stop: &Stop) -> Result<Merged> {
     let mut merged = Merged { spans: Vec::new(), left_out: 0, held: memory.open() };
     let mut streams: HashMap<Attrs, Arc<SpanStream>> = HashMap::new();
     let mut seen = Seen::new(memory);
-    let mut room = lookup_bytes_max(memory);
+    let mut room = options.lookup_bytes;
     let mut has_root = false;
     for (frame, _held) in frames {
         stop.check()?;
-        for mut span in wire::spans(&frame)? {
+        // A node before level 4 sends all slices.
+        for mut span in wire::spans(&frame)?.into_iter().filter(|span| options.wants(span.span_id())) {
             // A kept copy takes no room. A repeat with another start stays, because the earliest one counts.
             if !seen.is_new(span.span_id(), span.time_ns ^ (span.kind() << 56))? {
                 continue;
@@ -123,6 +150,7 @@ fn merge(frames: Vec<(Frame, Charge)>, memory: &Account, stop: &Stop) -> Result<
             merged.spans.push(span);
         }
     }
-    merged.spans = untangle(deduplicated(merged.spans));
+    let spans = deduplicated(merged.spans);
+    merged.spans = if options.slice == 0 { untangle(spans) } else { spans };
     Ok(merged)
 }

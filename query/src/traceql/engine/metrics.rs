@@ -21,6 +21,7 @@ use crate::traceql::fragment::{Ask, Series, SeriesMessage};
 use crate::traceql::model::SearchMetrics;
 use crate::traceql::parser::parse;
 use crate::traceql::scalar;
+use crate::traceql::some_groups::SomeGroups;
 use crate::traceql::validate::validate;
 use crate::traceql::wire::{decode_pairs, encode_pairs};
 
@@ -28,6 +29,8 @@ use crate::traceql::wire::{decode_pairs, encode_pairs};
 const EXEMPLARS: usize = 100;
 /// Max series of [`first_series`]. Tempo has this limit for every query.
 const FIRST_SERIES_MAX: u64 = 1000;
+/// Buckets that the histogram of one group usually has.
+const USUAL_POWERS: u64 = 16;
 /// Bytes of a series on this node besides its labels, and of a bucket of time.
 const SERIES_BYTES: u64 = 256;
 const BUCKET_BYTES: u64 = 32;
@@ -99,7 +102,7 @@ pub async fn metrics(
     run.finish().await
 }
 
-/// Answers a query that has failed with `error` by its first series and a warning, if their number may be the cause.
+/// Answers a query that has failed with `error` by some exact series and a warning, if their number may be the cause.
 /// Returns `error` for a strict query, and for one with a second stage, which needs all series.
 pub async fn first_series(
     scatter: &Arc<dyn Scatter>,
@@ -111,16 +114,21 @@ pub async fn first_series(
         return Err(error);
     }
     let mut run = Run::new(ctx, request)?;
-    if !matches!(&*run.expr, MetricsExpr::Aggregate { by, .. } if !by.is_empty()) {
-        return Err(error);
-    }
-    // The rest of the memory is for the counts of threads, several quantiles, and the text of the answer.
-    let fitting = ctx.memory.bytes_max() / 16 / (SERIES_BYTES + u64::from(request.count) * SAMPLE_BYTES);
+    let series_per_group = match &*run.expr {
+        MetricsExpr::Aggregate { function, by, .. } if !by.is_empty() => match function {
+            MetricsFunction::HistogramOverTime(_) | MetricsFunction::QuantileOverTime(..) => USUAL_POWERS,
+            _ => 1,
+        },
+        _ => return Err(error),
+    };
+    // The rest of the memory is for the counts of threads and the text of the answer.
+    let group_bytes = series_per_group * (SERIES_BYTES + u64::from(request.count) * SAMPLE_BYTES);
+    let fitting = ctx.memory.bytes_max() / 16 / group_bytes;
     run.series_max = fitting.clamp(1, FIRST_SERIES_MAX) as u32;
     let scatter = &run.scatter(scatter).await?;
     run.count(scatter, run.grid, 0).await?;
     run.completeness.note(format!(
-        "the series exceed the memory of a query, so the answer has at most {} groups, and these may lack spans; group by a field with fewer values",
+        "the series exceed the memory of a query, so the answer has at most {} arbitrary groups, each with all its spans; group by a field with fewer values",
         run.series_max
     ));
     run.finish().await
@@ -166,7 +174,7 @@ struct Run<'a> {
     grid: Grid,
     exemplars: usize,
     is_precise: bool,
-    /// Only the first series are counted, this many; 0 for all.
+    /// Max groups, or 0 for all. Only a query with one function and one slice has a max.
     series_max: u32,
     /// Counts of each first-stage function.
     partials: Vec<Partials>,
@@ -220,6 +228,7 @@ impl<'a> Run<'a> {
             is_precise: self.is_precise,
             series_max: self.series_max,
         };
+        let mut groups = SomeGroups::new(self.series_max);
         let gathered = gather(scatter, self.ctx, Ask::Series(ask), &mut |frame| {
             for mut message in frame.series {
                 let function = message.function as usize;
@@ -227,10 +236,13 @@ impl<'a> Run<'a> {
                     return Err(Error::Corrupt { what: "TraceQL message", reason: "unknown function".to_owned() });
                 };
                 // Series that show the same labels are one series, whichever release has counted them.
-                message.labels = encode_pairs(&scalar::labels(decode_pairs(&message.labels)?));
-                if (1..=partials.len()).contains(&(self.series_max as usize)) && !partials.contains_key(&message.labels)
+                let labels = scalar::labels(decode_pairs(&message.labels)?);
+                message.labels = encode_pairs(&labels);
+                if let Some(groups) = &mut groups
+                    && !partials.contains_key(&message.labels)
                 {
-                    continue;
+                    let Some(evicted) = groups.admit(&message.labels, &labels) else { continue };
+                    self.held.sub(evicted.iter().map(|labels| evict(partials, labels)).sum());
                 }
                 self.held.add(merge(partials, *sum, first, message))?;
             }
@@ -256,7 +268,7 @@ impl<'a> Run<'a> {
         let (series_max, exemplars) = (self.request.series_max, self.exemplars);
         let stop = Stop::at(self.ctx.deadline);
         let (series, truncated) = off_thread(self.ctx, move || {
-            let mut series = evaluate(&expr, grid, &stop, &mut namesakes::unite(&expr, partials)?.into_iter())?;
+            let mut series = evaluate(&expr, grid, &stop, &mut namesakes::unite(&expr, partials, &stop)?.into_iter())?;
             stop.check()?;
             series.sort_by(combine::by_labels);
             let truncated = series_max > 0 && series.len() > series_max;
@@ -333,6 +345,13 @@ fn merge(partials: &mut Partials, sum: Sum, first: u32, message: SeriesMessage) 
         Some(Exemplar { trace_id, time_ms: exemplar.time_ns / 1_000_000, value: exemplar.value })
     }));
     added * BUCKET_BYTES + if cells_before == 0 { own_bytes } else { 0 }
+}
+
+/// Removes a series, and returns the bytes that [`merge`] has reported for it.
+fn evict(partials: &mut Partials, labels: &[u8]) -> u64 {
+    let Partial { powers, exemplars } = partials.remove(labels).unwrap_or_default();
+    let cells: usize = powers.values().map(BTreeMap::len).sum();
+    (cells + exemplars.len()) as u64 * BUCKET_BYTES + powers.len() as u64 * (SERIES_BYTES + labels.len() as u64)
 }
 
 fn add_cell(cells: &mut BTreeMap<u32, (f64, f64)>, sum: Sum, bucket: u32, (count, value): (f64, f64)) {

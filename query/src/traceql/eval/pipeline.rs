@@ -64,9 +64,9 @@ enum Scalar {
 
 /// Spans by position, ascending, and what `by` and aggregates said about them.
 #[derive(Clone, Debug, Default)]
-struct Group {
-    spans: Vec<usize>,
-    attrs: Vec<(String, Value)>,
+pub(crate) struct Group {
+    pub(crate) spans: Vec<usize>,
+    pub(crate) attrs: Vec<(String, Value)>,
 }
 
 impl Plan {
@@ -95,7 +95,7 @@ impl Plan {
 
     /// The span sets of `trace` that match, with at most `spans_per_set` spans listed (0: all); `None` without any.
     pub(crate) fn evaluate(&self, trace: &Trace, spans_per_set: usize) -> Result<Option<TraceHit>> {
-        let groups = run(&self.stages, trace, vec![all(trace)])?;
+        let groups = self.groups(trace)?;
         if groups.is_empty() {
             return Ok(None);
         }
@@ -103,24 +103,9 @@ impl Plan {
         Ok(Some(hit(trace, span_sets)))
     }
 
-    /// The span sets that match, until they list `listed_max` spans. Also returns whether that bound left spans out.
-    pub(crate) fn first_sets(
-        &self,
-        trace: &Trace,
-        spans_per_set: usize,
-        listed_max: usize,
-    ) -> Result<(Vec<SpanSetHit>, bool)> {
-        let mut sets = Vec::new();
-        let mut room = listed_max;
-        for group in run(&self.stages, trace, vec![all(trace)])? {
-            let wanted = if spans_per_set == 0 { group.spans.len() } else { spans_per_set.min(group.spans.len()) };
-            if room > 0 {
-                sets.push(self.span_set(trace, group, wanted.min(room))?);
-            }
-            let Some(left) = room.checked_sub(wanted) else { return Ok((sets, true)) };
-            room = left;
-        }
-        Ok((sets, false))
+    /// The span sets that match. None is empty.
+    pub(crate) fn groups(&self, trace: &Trace) -> Result<Vec<Group>> {
+        run(&self.stages, trace, vec![all(trace)])
     }
 
     fn span_set(&self, trace: &Trace, group: Group, spans_per_set: usize) -> Result<SpanSetHit> {
@@ -142,7 +127,7 @@ impl Plan {
 
     /// Positions of the spans that are left in any span set.
     pub(crate) fn spans(&self, trace: &Trace) -> Result<Vec<usize>> {
-        Ok(merged(run(&self.stages, trace, vec![all(trace)])?).spans)
+        Ok(merged(self.groups(trace)?).spans)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Searches a large trace, and keeps only the spans that the answer shows.
-use trine_store::rows::joined_spans_max;
-
 use super::LargeTrace;
+use super::listing::Listing;
 use crate::error::Result;
 use crate::traceql::eval::Plan;
 use crate::traceql::eval::lookup::At;
@@ -19,6 +18,14 @@ pub(crate) struct Question<'a> {
     pub(crate) bounds: Bounds,
     /// Whether the plan needs neither the tree nor groups of spans.
     pub(crate) is_by_span: bool,
+    /// Weight of the hits so far.
+    pub(crate) taken_bytes: u64,
+}
+
+impl Question<'_> {
+    fn spans_per_set(&self) -> usize {
+        usize::try_from(self.bounds.spans_per_set).ok().filter(|count| *count > 0).unwrap_or(usize::MAX)
+    }
 }
 
 pub(crate) enum Verdict {
@@ -55,30 +62,34 @@ impl LargeTrace<'_> {
     }
 
     fn search_by_span(&self, question: &Question<'_>, reader: &mut SpanReader) -> Result<Verdict> {
-        let wanted = if question.bounds.spans_per_set == 0 { u64::MAX } else { question.bounds.spans_per_set };
-        let listed_max = wanted.min(joined_spans_max(&self.limits.memory) as u64) as usize;
-        let mut set = SpanSetHit::default();
-        let mut held = self.limits.memory.open();
+        let mut listing = Listing::new(&self.limits.memory, question.taken_bytes);
+        listing.begin(SpanSetHit::default())?;
+        let keep_earliest = |listing: &mut Listing, spans_max: usize| {
+            listing.sets[0].spans.sort_by(|a, b| a.start_ns.cmp(&b.start_ns).then_with(|| a.span_id.cmp(&b.span_id)));
+            listing.trim(spans_max)
+        };
+        let mut spans_max = question.spans_per_set();
         let mut overlaps = false;
-        self.each_batch(question.plan, reader, &mut |batch, mut matches| {
+        self.each_batch(question.plan, reader, &mut |batch, matches| {
             overlaps = overlaps || self.overlaps(batch, question.bounds);
-            set.matched = set.matched.saturating_add(matches.len() as u32);
-            if let Some(last) = set.spans.get(listed_max - 1) {
-                matches
-                    .retain(|at| (batch.span_start_ns(*at), batch.span_id(*at)) < (last.start_ns, &last.span_id[..]));
-            }
             if matches.is_empty() {
                 return Ok(());
             }
+            listing.sets[0].matched = listing.sets[0].matched.saturating_add(matches.len() as u32);
             for position in matches {
-                set.spans.push(question.plan.span(At::new(batch, position))?);
+                listing.push(question.plan.span(At::new(batch, position))?)?;
             }
-            set.spans.sort_by(|a, b| a.start_ns.cmp(&b.start_ns).then_with(|| a.span_id.cmp(&b.span_id)));
-            set.spans.truncate(listed_max);
-            Ok(held.set(set.weight())?)
+            if listing.is_full() || listing.sets[0].spans.len() / 2 > spans_max {
+                spans_max = keep_earliest(&mut listing, spans_max)?;
+            }
+            Ok(())
         })?;
-        let is_shortened = wanted.min(set.matched.into()) > listed_max as u64;
-        Ok(if overlaps && set.matched > 0 { self.hit(vec![set], is_shortened) } else { Verdict::Miss })
+        keep_earliest(&mut listing, spans_max)?;
+        Ok(if overlaps && !listing.sets.is_empty() {
+            self.hit(listing.sets, listing.is_shortened)
+        } else {
+            Verdict::Miss
+        })
     }
 
     fn search_packed(&self, question: &Question<'_>, reader: &mut SpanReader) -> Result<Verdict> {
@@ -86,17 +97,33 @@ impl LargeTrace<'_> {
         if !self.overlaps(&trace, question.bounds) {
             return Ok(Verdict::Miss);
         }
-        let spans_per_set = usize::try_from(question.bounds.spans_per_set).unwrap_or(usize::MAX);
-        let (sets, is_shortened) =
-            question.plan.first_sets(&trace, spans_per_set, joined_spans_max(&self.limits.memory))?;
-        Ok(if sets.is_empty() { Verdict::Miss } else { self.hit(sets, is_shortened) })
+        let mut listing = Listing::new(&self.limits.memory, question.taken_bytes);
+        'sets: for group in question.plan.groups(&trace)? {
+            let matched = u32::try_from(group.spans.len()).unwrap_or(u32::MAX);
+            let spans = Vec::with_capacity(1);
+            listing.begin(SpanSetHit { spans, matched, attrs: group.attrs })?;
+            for position in group.spans.into_iter().take(question.spans_per_set()) {
+                trace.check(position)?;
+                listing.push(question.plan.span(At::new(&trace, position))?)?;
+                if listing.is_full() {
+                    listing.trim(usize::MAX)?;
+                }
+                if listing.is_shortened {
+                    break 'sets;
+                }
+            }
+        }
+        Ok(if listing.sets.is_empty() { Verdict::Miss } else { self.hit(listing.sets, listing.is_shortened) })
     }
 
     fn overlaps(&self, spans: &Trace, bounds: Bounds) -> bool {
         spans.overlaps(bounds.start_ns, bounds.end_ns, self.limits.now_ns)
     }
 
-    fn hit(&self, span_sets: Vec<SpanSetHit>, is_shortened: bool) -> Verdict {
+    fn hit(&self, mut span_sets: Vec<SpanSetHit>, is_shortened: bool) -> Verdict {
+        // A hit is charged by its length.
+        span_sets.iter_mut().for_each(|set| set.spans.shrink_to_fit());
+        span_sets.shrink_to_fit();
         let hit = TraceHit {
             trace_id: self.pieces.id,
             root_service: self.root.as_ref().map_or(ROOT_MISSING, |root| root.stream.service_name()).to_owned(),

@@ -19,7 +19,7 @@ impl LargeTrace<'_> {
     /// Returns the trace with the charge for evaluating it. Fails if that leaves no room for the answer.
     pub(super) fn pack(&self, plan: &Plan, reader: &mut SpanReader) -> Result<(Trace, Charge)> {
         let memory = &self.limits.memory;
-        let bytes_max = memory.bytes_max().saturating_sub(memory.held_bytes()) / 4 * 3;
+        let bytes_max = memory.bytes_max().saturating_sub(memory.held_bytes()) / 16 * 15;
         let mut held = memory.open();
         let mut hold = |bytes: u64| -> Result<()> {
             if held.bytes().saturating_add(bytes) > bytes_max { Err(too_large(memory)) } else { Ok(held.add(bytes)?) }

@@ -14,6 +14,8 @@ use crate::traceql::wire::{EncodedSpan, push_span};
 
 /// A frame is sent before it grows beyond this many bytes, unless one item alone does.
 const FRAME_BYTES_TARGET: usize = 768 << 10;
+/// A smaller trace lacks room only because the query has filled its memory, so the query fails.
+const SKIPPED_SPANS_MIN: u64 = 256;
 
 /// Sends frames, within the fragment's limits.
 pub(super) struct Frames<'a, 's> {
@@ -54,6 +56,9 @@ impl<'a, 's> Frames<'a, 's> {
 
     /// Says that the query was not evaluated on a trace.
     pub(super) fn skipped(&mut self, trace: &LargeTrace<'_>) -> Result<()> {
+        if trace.size.spans < SKIPPED_SPANS_MIN {
+            return Err(too_large(&self.limits.memory));
+        }
         self.size(trace, true)
     }
 

@@ -164,7 +164,9 @@ impl Search {
             reader.metrics.inspected_traces += 1;
             let is_by_span =
                 self.selector.is_by_span() && !Reads::of_pipeline(pipeline).selected.into_iter().any(needs_tree);
-            let question = Question { plan: &self.plan, tags: self.tags.as_ref(), bounds: self.bounds, is_by_span };
+            let taken_bytes = self.newest().held.bytes();
+            let question =
+                Question { plan: &self.plan, tags: self.tags.as_ref(), bounds: self.bounds, is_by_span, taken_bytes };
             match trace.search(&question, reader)? {
                 Verdict::Miss => {}
                 Verdict::Hit { hit, is_shortened } => {

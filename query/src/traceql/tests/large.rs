@@ -1,5 +1,6 @@
 //! A query with little memory gives the answer of one without a bound, or names the trace that it lacks.
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::{Arc, LazyLock};
 
 use futures::StreamExt;
@@ -9,7 +10,7 @@ use prost::Message;
 use trine_store::model::{Value, intrinsic};
 
 use super::rows::RowsCluster;
-use super::support::{SpanBuilder, context};
+use super::support::{MemCluster, SpanBuilder, context};
 use crate::error::{Error, Result};
 use crate::fragment::Fragment;
 use crate::keep::{Frame, Rule, Target, TracesAsk};
@@ -18,6 +19,7 @@ use crate::rules::overlay::Overlay;
 use crate::savings::SHARE_ALL;
 use crate::scatter::{Item, QueryContext, Scatter};
 use crate::traceql::fragment::Request;
+use crate::traceql::source::too_large;
 use crate::traceql::{self, MetricsRequest, SearchAnswer, SearchQuery, SearchRequest, SpanRow, TraceSize};
 
 const SPANS: i64 = 6000;
@@ -104,8 +106,8 @@ fn a_skipped_trace_is_named_and_fails_a_strict_query() {
         let refusal = search(&small(true), query).unwrap_err();
         assert!(refusal.to_string().contains(&name), "{refusal}");
     }
-    let answer = search(&small(false), "{} | by(span:id)").unwrap();
-    assert_eq!(Vec::from_iter(answer.traces.iter().map(|hit| hit.span_sets.len())), [2, 1024]);
+    let answer = search(&small(false), "{} | by(span:id) | select(resource.service.name, status)").unwrap();
+    assert_eq!(Vec::from_iter(answer.traces.iter().map(|hit| hit.span_sets.len())), [2, 1000]);
     assert!(answer.completeness.notes.concat().contains(&name), "{:?}", answer.completeness);
 }
 
@@ -151,7 +153,47 @@ fn a_mixed_cluster_counts_alike_and_takes_no_part_for_the_whole() {
     let size = TraceSize { spans: SPANS as u64, first_ns: 1000, last_ns: SPANS * 1000 };
     assert_eq!(block_on(traceql::count_trace(&NODE, &small(true), LARGE)).unwrap(), size);
     assert_eq!(block_on(traceql::count_trace(&mixed, &context(), LARGE)).unwrap(), size);
-    let lookup = block_on(traceql::trace_by_id(&mixed, &small(false), LARGE)).err();
+    let lookup = block_on(traceql::trace_with_filter(&mixed, &small(false), LARGE, "")).unwrap();
+    assert_eq!((lookup.part.is_some(), lookup.spans_total), (true, SPANS as u64));
     let search = block_on(traceql::search(&mixed, &small(false), &request(TOO_LARGE))).err();
-    assert!(matches!((&lookup, &search), (Some(Error::Memory(_)), Some(Error::Memory(_)))), "{lookup:?}, {search:?}");
+    assert!(matches!(search, Some(Error::Memory(_))), "{search:?}");
+    for scatter in [&*NODE, &mixed] {
+        let slice = |n| block_on(traceql::trace_slice(scatter, &small(true), LARGE, NonZeroU32::new(n).unwrap()));
+        assert!(slice(1).is_err());
+        let spans = [2, 6, 7].map(|n| slice(n).unwrap().spans).concat();
+        assert_eq!([spans.len(), BTreeSet::from_iter(spans.iter().map(SpanRow::span_id)).len()], [SPANS as usize; 2]);
+    }
+}
+
+#[test]
+fn a_hit_lists_all_spans_that_the_answer_has_room_for() {
+    for query in ["{}", "{} >> {}"] {
+        let request = SearchRequest { spans_per_set: 0, ..request(query) };
+        let [bounded, whole] =
+            [small(true), context()].map(|ctx| block_on(traceql::search(&NODE, &ctx, &request)).expect(query));
+        assert!(bounded.traces == whole.traces, "{query}: {:?}", bounded.completeness);
+    }
+}
+
+#[test]
+fn some_of_too_many_series_have_their_exact_values() {
+    // Two nodes meet the users in opposite orders, with other types and durations.
+    let span = |n: i64| {
+        let (node, place) = (n % 2, n / 2);
+        let user = if node == 0 { Value::Int(place) } else { Value::Str((1999 - place).to_string()) };
+        let span = SpanBuilder::new((place / 100 * 2 + node + 2) as u8, (place % 100 + 1) as u8, 0, "a");
+        span.at(n + 1, 1000 + node).attr("user", user).build()
+    };
+    let scatter = MemCluster::new((0..4000).map(span).collect(), 2, 1).scatter();
+    for function in ["count_over_time()", "avg_over_time(duration)"] {
+        let query = format!("{{}} | {function} by (span.user)");
+        let request = MetricsRequest { query, start_ns: 0, step_ns: END_NS, count: 1, exemplars: None, series_max: 0 };
+        let some =
+            |ctx: QueryContext| block_on(traceql::first_series(&scatter, &ctx, &request, too_large(&ctx.memory)));
+        assert!(some(small(true)).is_err());
+        let all = block_on(traceql::metrics(&scatter, &context(), &request)).unwrap().series;
+        let some = some(small(false)).unwrap();
+        assert_eq!((all.len(), some.series.len(), some.completeness.notes.len()), (2000, 1000, 1));
+        assert!(some.series.iter().all(|one| one.samples == all[0].samples), "{:?}, {:?}", all[0], some.series);
+    }
 }

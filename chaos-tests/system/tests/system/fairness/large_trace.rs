@@ -1,8 +1,11 @@
-//! A trace that exceeds the memory of a query fails no search, opens as a marked part, and can be deleted.
+//! A trace that exceeds the memory of a query fails no search, opens as a marked part, and can be exported and deleted.
+use std::process::Command;
+
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
 use prost::Message;
-use serde_json::json;
-use trine_test_kit::{Cluster, now_ms};
+use serde_json::{Value, json};
+use tonic_prost::ProstCodec;
+use trine_test_kit::{Cluster, binary, now_ms};
 
 use crate::peers::deleted_traces::until_deletions;
 
@@ -62,6 +65,10 @@ async fn a_large_trace_is_searched_opened_in_part_and_deleted() {
         assert_eq!(strict.status, 400, "{route}");
     }
 
+    assert_summary(&node).await;
+    assert_streams(&node).await;
+    assert_export(&node);
+
     until_deletions(http).await;
     for body in [
         json!({"signal": "traces", "trace_ids": ["7"], "dry_run": true}),
@@ -73,4 +80,79 @@ async fn a_large_trace_is_searched_opened_in_part_and_deleted() {
         assert_eq!(receipt["amount"]["spans"], LARGE, "{body}: {receipt}");
     }
     assert_eq!(http.get("/api/traces/7", &[]).await.status, 404);
+}
+
+async fn assert_summary(node: &Cluster) {
+    let params = json!({"name": "get-trace", "arguments": {"trace_id": "7"}});
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
+    let reply = node.http.post("/mcp", &[("content-type", "application/json")], call.to_string().into()).await.json();
+    let text = reply["result"]["content"][0]["text"].as_str().unwrap();
+    let summary: Value = serde_json::from_str(text).unwrap();
+    assert!(summary["spans_total"] == LARGE && text.contains("of its 16000 spans"), "{text}");
+    assert!(summary["spans_failed"].is_null() && summary["spans"][0]["children"].is_null(), "{text}");
+}
+
+/// `tempopb.SearchRequest`.
+#[derive(Message)]
+struct Search {
+    #[prost(int64, tag = "5")]
+    start_s: i64,
+    #[prost(int64, tag = "6")]
+    end_s: i64,
+    #[prost(string, tag = "8")]
+    query: String,
+}
+
+/// `tempopb.QueryRangeRequest`.
+#[derive(Message)]
+struct Metrics {
+    #[prost(string, tag = "1")]
+    query: String,
+    #[prost(int64, tag = "2")]
+    start_ns: i64,
+    #[prost(int64, tag = "3")]
+    end_ns: i64,
+}
+
+/// The marks in the answers to both.
+#[derive(Message)]
+struct Marks {
+    #[prost(string, tag = "4")]
+    message: String,
+    #[prost(string, repeated, tag = "1000")]
+    warnings: Vec<String>,
+}
+
+async fn last_message(node: &Cluster, method: &str, request: impl Message + 'static) -> Marks {
+    let channel = tonic::transport::Endpoint::from_shared(node.http.base().to_owned()).unwrap().connect().await;
+    let mut grpc = tonic::client::Grpc::new(channel.unwrap());
+    grpc.ready().await.unwrap();
+    let path = format!("/tempopb.StreamingQuerier/{method}").parse().unwrap();
+    let mut answer = grpc.server_streaming(tonic::Request::new(request), path, ProstCodec::default()).await.unwrap();
+    let mut last = Marks::default();
+    while let Some(message) = answer.get_mut().message().await.unwrap() {
+        last = message;
+    }
+    last
+}
+
+async fn assert_streams(node: &Cluster) {
+    let [start_s, end_s] = [-3600, 0].map(|s| now_ms() / 1000 + s);
+    let query = "{ name = `job7` } | by(span:id)".to_owned();
+    let last = last_message(node, "Search", Search { start_s, end_s, query }).await;
+    assert!(last.warnings.concat().contains("7 (16000 spans)"), "{last:?}");
+    let [start_ns, end_ns] = [start_s, end_s].map(|s| s * 1_000_000_000);
+    let query = "{} | rate() by (span:id)".to_owned();
+    let last = last_message(node, "MetricsQueryRange", Metrics { query, start_ns, end_ns }).await;
+    assert!(last.message.contains("arbitrary groups"), "{last:?}");
+}
+
+fn assert_export(node: &Cluster) {
+    let words = ["export", "--signal", "traces", "--start", "-1h", "--url", node.http.base()];
+    let output = Command::new(binary()).args(words).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "exported 2 traces with 20000 spans\n");
+    let groups = TracesData::decode(&output.stdout[..]).unwrap().resource_spans;
+    let spans = groups.into_iter().flat_map(|group| group.scope_spans).flat_map(|scope| scope.spans);
+    let ids = std::collections::BTreeSet::from_iter(spans.map(|span| (span.trace_id, span.span_id)));
+    assert_eq!(ids.len() as u64, WHOLE + LARGE);
 }

@@ -7,19 +7,21 @@ use trine_store::model::Value;
 
 use super::{Partials, add_cell};
 use crate::error::Result;
+use crate::stop::Stop;
 use crate::traceql::ast::{MetricsExpr, MetricsFunction};
 use crate::traceql::counting::{Sum, counted};
 use crate::traceql::scalar::text;
 use crate::traceql::wire::{decode_pairs, encode_pairs};
 
 /// Adds up the counts of each function by name. All functions get the same labels for a name, so arithmetic pairs them.
-pub(super) fn unite(expr: &MetricsExpr, mut partials: Vec<Partials>) -> Result<Vec<Partials>> {
+pub(super) fn unite(expr: &MetricsExpr, mut partials: Vec<Partials>, stop: &Stop) -> Result<Vec<Partials>> {
     let functions = counted(expr);
     let mut by_name: HashMap<Vec<u8>, Vec<(Vec<u8>, usize)>> = HashMap::new();
     for (number, (counted, all)) in functions.iter().zip(&partials).enumerate() {
         let adds_label =
             matches!(counted.function, MetricsFunction::HistogramOverTime(_) | MetricsFunction::QuantileOverTime(..));
         for labels in all.keys() {
+            stop.check()?;
             let mut name = decode_pairs(labels)?;
             if name.is_empty() && !adds_label {
                 name.extend(counted.by.first().map(|field| (field.to_string(), Value::Str("nil".to_owned()))));
@@ -35,6 +37,7 @@ pub(super) fn unite(expr: &MetricsExpr, mut partials: Vec<Partials>) -> Result<V
         // A text wins, as in the table of a search.
         let Some((shown, _)) = series.iter().max_by_key(|&(labels, _)| (labels == name, labels)) else { continue };
         for (labels, number) in series.iter().filter(|(labels, _)| labels != shown) {
+            stop.check()?;
             let (all, sum) = (&mut partials[*number], Sum::of(functions[*number].function));
             let other = all.remove(labels).unwrap_or_default();
             let united = all.entry(shown.clone()).or_default();

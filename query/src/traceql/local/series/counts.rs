@@ -10,6 +10,7 @@ use crate::memory::{Account, Charge};
 use crate::traceql::counting::{Grid, Sum};
 use crate::traceql::fragment::{ExemplarMessage, SeriesMessage};
 use crate::traceql::local::frames::Frames;
+use crate::traceql::some_groups::SomeGroups;
 use crate::traceql::wire::encode_pairs;
 
 /// Bytes of a series besides its labels, and of a bucket of time.
@@ -49,8 +50,10 @@ pub(super) struct Counts {
     pub(super) compared: HashMap<String, usize>,
     /// Set while traces are counted instead of spans.
     pub(super) once: Option<Once>,
-    /// Further series are not counted; 0 for no limit.
-    pub(super) series_max: u32,
+    /// Set if only some groups are counted.
+    pub(super) groups: Option<SomeGroups>,
+    /// Series so far, with those that have made room.
+    begun: u32,
     series: HashMap<Vec<u8>, Counting>,
     grid: Grid,
     sum: Sum,
@@ -68,7 +71,8 @@ impl Counts {
             key: Vec::new(),
             compared: HashMap::new(),
             once: None,
-            series_max: 0,
+            groups: None,
+            begun: 0,
             series: HashMap::new(),
             grid,
             sum,
@@ -87,18 +91,27 @@ impl Counts {
     pub(super) fn add(
         &mut self,
         mut spans: Spans,
-        labels: impl FnOnce() -> Labels,
+        labels: impl Fn() -> Labels,
         trace_id: impl FnOnce() -> Result<TraceId>,
     ) -> Result<()> {
         let (time_ns, value) = spans.example;
         let Some(bucket) = self.grid.bucket(time_ns) else { return Ok(()) };
-        let number = self.series.len() as u32;
+        if let Some(groups) = &mut self.groups
+            && !self.series.contains_key(&self.key)
+        {
+            let Some(evicted) = groups.admit(&self.key, &labels()) else { return Ok(()) };
+            for key in evicted {
+                let cells = self.series.remove(&key).map_or(0, |series| series.cells.len());
+                self.held.sub((2 * key.len() + SERIES_BYTES) as u64 + cells as u64 * BUCKET_BYTES);
+            }
+        }
+        let number = self.begun;
         let has_few_series = number < self.exemplars;
         let series = match self.series.entry_ref(&self.key[..]) {
             EntryRef::Occupied(known) => known.into_mut(),
-            EntryRef::Vacant(_) if (1..=number).contains(&self.series_max) => return Ok(()),
             EntryRef::Vacant(place) => {
                 self.held.add((2 * self.key.len() + SERIES_BYTES) as u64)?;
+                self.begun += 1;
                 place.insert(Counting { number, labels: labels(), power: spans.power, ..Counting::default() })
             }
         };

@@ -19,6 +19,7 @@ use crate::traceql::eval::value::Val;
 use crate::traceql::fragment::Series;
 use crate::traceql::local::visit::Visitor;
 use crate::traceql::precise;
+use crate::traceql::some_groups::SomeGroups;
 use crate::traceql::trace::Needs;
 
 /// A tally is kept for later queries if it has at most this many bytes for each span that it counts.
@@ -222,7 +223,7 @@ impl Visitor for Measure {
 
     fn begin(&self, memory: &Account) -> Counts {
         let mut counts = Counts::new(self.grid, self.sum, self.exemplars, memory);
-        counts.series_max = self.series_max;
+        counts.groups = SomeGroups::new(self.series_max);
         counts
     }
 
