@@ -78,6 +78,11 @@ impl Scatter for InnerQueries {
 }
 
 impl FilterGuard for InnerQueries {
+    fn samples_and_series_max(&self, tenant: &str) -> (u64, u64) {
+        let limits = self.api.limits_of(tenant);
+        (limits.metrics_query_samples, limits.logs_query_series)
+    }
+
     fn admit<'a>(
         &'a self,
         ctx: &'a QueryContext,

@@ -2,9 +2,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
+use http::Extensions;
 use http::header::CACHE_CONTROL;
 use trine_protocol::admin::AdminLedgerRow;
 use trine_protocol::overview::{Access, Overview, Refused, Tenant};
@@ -13,17 +14,26 @@ use trine_query::aside;
 use trine_store::model::Signal;
 
 use crate::credentials::{AccessMode, Holder};
+use crate::error::{ApiError, Family};
+use crate::request::answer;
+use crate::request::connection::Connection;
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_OWN};
 use crate::state::Api;
 
 /// Returns the node's state, and the caller's rights and tenants.
 #[utoipa::path(get, path = "/trine/v1/overview", tag = "overview", responses((status = 200, body = Overview)))]
-pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Holder>>) -> Response {
-    aside::run(Box::pin(respond(api, holder))).await
+pub(super) async fn overview(State(api): State<Api>, extensions: Extensions) -> Response {
+    // The request names no tenant.
+    let listed = api.list(&Arc::from(TENANT_OWN), "overview", "");
+    let holder = extensions.get::<Holder>().cloned();
+    let work = async move { Ok::<_, ApiError>(respond(api, holder).await) };
+    let found = listed.run(aside::run(Box::pin(work))).await;
+    let sent = found.and_then(|response| answer::send(listed, extensions.get::<Connection>().cloned(), response));
+    sent.unwrap_or_else(|error| error.respond(Family::Admin))
 }
 
-async fn respond(api: Api, holder: Option<Extension<Holder>>) -> Response {
-    let holder = holder.as_deref();
+async fn respond(api: Api, holder: Option<Holder>) -> Response {
+    let holder = holder.as_ref();
     let mode = api.access().mode;
     // A node that has not read the tokens yet cannot tell who may see what.
     let is_open = matches!(mode, AccessMode::Off | AccessMode::Observe);

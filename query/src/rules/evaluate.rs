@@ -28,7 +28,7 @@ use crate::error::Error;
 use crate::go::template::{self, AlertScope, Queries, QuerySample};
 use crate::memory::Account;
 use crate::panics;
-use crate::scatter::{QueryContext, Scatter};
+use crate::scatter::QueryContext;
 use crate::stop::{Stop, off_thread};
 
 pub use state::{GroupState, RuleState};
@@ -262,11 +262,11 @@ impl PlannedGroup {
 
     /// The result of a rule's expression.
     async fn elements(&self, rule: &Rule, time_ms: i64, around: &Surroundings) -> Result<Vec<Element>, Error> {
-        let scatter: Arc<dyn Scatter> = around.overlay.clone();
+        let overlay = around.overlay.clone();
         let (language, expr) = (self.language, rule.expr.clone());
         let ctx = around.query();
         let asking: BoxFuture<'static, Result<Vec<Element>, Error>> =
-            Box::pin(async move { expression::evaluate(language, &scatter, &ctx, &expr, time_ms).await });
+            Box::pin(async move { expression::evaluate(language, &overlay, &ctx, &expr, time_ms).await });
         let memory = &around.ctx.memory;
         if !memory.is_for_rules() {
             return asking.await;
@@ -575,9 +575,8 @@ struct Asker<'a> {
 
 impl Queries for Asker<'_> {
     fn query(&self, expr: &str) -> Result<Vec<QuerySample>, String> {
-        let scatter: Arc<dyn Scatter> = self.around.overlay.clone();
         let ctx = self.around.query();
-        let asking = expression::evaluate(Language::PromQl, &scatter, &ctx, expr, self.time_ms);
+        let asking = expression::evaluate(Language::PromQl, &self.around.overlay, &ctx, expr, self.time_ms);
         let found = match &self.runtime {
             Some(runtime) => runtime.block_on(asking),
             None => futures::executor::block_on(asking),

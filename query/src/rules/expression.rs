@@ -5,6 +5,7 @@ use trine_store::index::MatchOp;
 use trine_store::model::Labels;
 
 use super::group::{Kind, Language, Rule};
+use super::overlay::Overlay;
 use super::past::Steps;
 use crate::error::{Error, Result};
 use crate::logql::{self, Direction, LogInstant, LogQuery, LogValue, VectorSample};
@@ -28,17 +29,19 @@ pub(super) struct Element {
 /// Evaluates an expression at one time. A scalar is an element without labels.
 pub(super) async fn evaluate(
     language: Language,
-    scatter: &Arc<dyn Scatter>,
+    overlay: &Arc<Overlay>,
     ctx: &QueryContext,
     expr: &str,
     time_ms: i64,
 ) -> Result<Vec<Element>> {
     let scalar = |value| vec![Element { labels: Labels::empty(), value, histogram: None }];
+    let scatter: Arc<dyn Scatter> = overlay.clone();
+    let (samples_max, series_limit) = overlay.limits(&ctx.tenant);
     let other = || Err(Error::Execution { message: "rule result is not a vector or scalar".to_owned() });
     match language {
         Language::PromQl => {
             let query = InstantQuery { query: expr.to_owned(), time_ms, lookback_ms: LOOKBACK_MS_DEFAULT, limit: 0 };
-            match promql::instant(scatter, ctx, &query).await?.value {
+            match promql::instant_within(&scatter, ctx, &query, samples_max).await?.value {
                 Value::Scalar(_, value) => Ok(scalar(value)),
                 Value::Vector(samples) => Ok(samples
                     .into_iter()
@@ -53,7 +56,7 @@ pub(super) async fn evaluate(
         Language::LogQl => {
             let time_ns = time_ms.saturating_mul(NS_PER_MS);
             let query = LogInstant { query: expr.to_owned(), time_ns, limit: 0, direction: Direction::Backward };
-            match logql::instant(scatter, ctx, &query).await?.value {
+            match logql::instant_within(&scatter, ctx, &query, series_limit).await?.value {
                 LogValue::Scalar(_, value) => Ok(scalar(value)),
                 LogValue::Vector(samples) => {
                     let element = |s: VectorSample| {
@@ -72,18 +75,20 @@ pub(super) async fn evaluate(
 /// Evaluates an expression at several times.
 pub(super) async fn evaluate_at(
     language: Language,
-    scatter: &Arc<dyn Scatter>,
+    overlay: &Arc<Overlay>,
     ctx: &QueryContext,
     expr: &str,
     steps: Steps,
 ) -> Result<Vec<MatrixSeries>> {
+    let scatter: Arc<dyn Scatter> = overlay.clone();
+    let (samples_max, series_limit) = overlay.limits(&ctx.tenant);
     let other = || Err(Error::Execution { message: "rule result is not a vector or scalar".to_owned() });
     let Steps { first_ms: start_ms, last_ms: end_ms, step_ms } = steps;
     match language {
         Language::PromQl => {
             let query = expr.to_owned();
             let query = RangeQuery { query, start_ms, end_ms, step_ms, lookback_ms: LOOKBACK_MS_DEFAULT, limit: 0 };
-            match promql::range(scatter, ctx, &query).await?.value {
+            match promql::range_within(&scatter, ctx, &query, samples_max).await?.value {
                 Value::Matrix(series) => Ok(series),
                 Value::Scalar(..) | Value::String(..) | Value::Vector(_) => other(),
             }
@@ -92,7 +97,7 @@ pub(super) async fn evaluate_at(
             let [start_ns, end_ns] = [start_ms, end_ms].map(|ms| ms.saturating_mul(NS_PER_MS));
             let (query, direction) = (expr.to_owned(), Direction::Backward);
             let query = LogQuery { query, start_ns, end_ns, step_ms, interval_ns: 0, limit: 0, direction };
-            match logql::query_range(scatter, ctx, &query).await?.value {
+            match logql::query_range_within(&scatter, ctx, &query, series_limit).await?.value {
                 LogValue::Matrix(series) => {
                     let renamed = |s: logql::MatrixSeries| {
                         let labels = Labels::from_pairs(s.labels.iter()).map_err(|error| error.to_string());

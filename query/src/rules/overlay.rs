@@ -16,12 +16,13 @@ use crate::across::{self, InnerLimits};
 use crate::error::Result;
 use crate::fragment::filter::{Filter, is_filter};
 use crate::fragment::{Fragment, FragmentLimits, Language};
+use crate::logql::SeriesLimit;
 use crate::memory::{Account, labels_bytes};
 use crate::promql::functions::native::Samples;
 use crate::promql::histogram::Histogram;
 use crate::promql::local::run_over;
 use crate::promql::source::{SeriesSource, Visit, Wants, settle_histograms};
-use crate::promql::{FamilyMetadata, MatrixSeries};
+use crate::promql::{FamilyMetadata, MatrixSeries, SAMPLES_MAX};
 use crate::scatter::{Item, QueryContext, Resolving, Scatter};
 
 pub use hidden::Hidden;
@@ -32,8 +33,11 @@ const REPLY_BYTES_MAX: u64 = 1 << 30;
 /// Memory of a sample in its tree.
 pub(super) const SAMPLE_BYTES: u64 = 32;
 
-/// The limits of a client's request for the inner queries of filters across signals.
+/// The limits of a client's request for its rules, and for the inner queries of their filters across signals.
 pub trait FilterGuard: Send + Sync + 'static {
+    /// The tenant's own limits on the samples of a PromQL query and on the series of a LogQL result; 0 for none.
+    fn samples_and_series_max(&self, tenant: &str) -> (u64, u64);
+
     /// Refuses queries that their own routes would refuse. Returns the limits that the engines apply to them.
     fn admit<'a>(
         &'a self,
@@ -82,6 +86,14 @@ impl Overlay {
 
     pub(super) fn guarded(self, guard: Option<Arc<dyn FilterGuard>>) -> Self {
         Self { guard, ..self }
+    }
+
+    /// Most samples of a PromQL query, and most series of a LogQL result. A client gets no more than a live rule.
+    pub(super) fn limits(&self, tenant: &str) -> (u64, SeriesLimit) {
+        let (samples, series) = self.guard.as_ref().map_or((0, 0), |guard| guard.samples_and_series_max(tenant));
+        let stricter = |own: u64, live: u64| if own == 0 { live } else { own.min(live) };
+        let live = SeriesLimit::default();
+        (stricter(samples, SAMPLES_MAX), SeriesLimit { max: stricter(series, live.max as u64) as usize, ..live })
     }
 
     /// Adds samples. The first sample of a time stays, unless it is a stale marker.

@@ -200,6 +200,8 @@ impl Past {
         aside::leave(&self.around.query()).await?;
         self.held.set(self.kept_bytes)?;
         let which = if self.purpose == Purpose::Backfill { Which::Recording } else { Which::All };
+        // No stretch is shorter. A backfill reports such a time as failed, and still stores the others.
+        let skips_large = self.purpose == Purpose::Backfill && self.pace.steps == 1;
         let mut done: Vec<Option<Stretch>> = Vec::with_capacity(self.groups.len());
         for running in &self.groups {
             let Running { group, is_stepwise, state, .. } = running;
@@ -207,7 +209,8 @@ impl Past {
                 done.push(None);
                 continue;
             };
-            let evaluation = group::Evaluation { group: &group.planned, around: &self.around, which, steps };
+            let evaluation =
+                group::Evaluation { group: &group.planned, around: &self.around, which, steps, skips_large };
             let stretch = match is_stepwise {
                 true => evaluation.step_by_step(state).await?,
                 false => evaluation.at_once(state, self.reads_alerts).await?,

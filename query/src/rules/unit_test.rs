@@ -17,7 +17,7 @@ use crate::memory::Account;
 use crate::promql::format_duration_ms;
 use crate::promql::histogram::Histogram;
 use crate::promql::notation::{self, Item};
-use crate::scatter::{QueryContext, Scatter};
+use crate::scatter::QueryContext;
 
 /// Time that one query of a test may take.
 const QUERY_PATIENCE: Duration = Duration::from_secs(600);
@@ -147,9 +147,10 @@ impl Run<'_> {
     /// Compares the result of an expression.
     async fn expression(&self, test: &ExpressionTest) -> Option<String> {
         let place = format!("    expr: {:?}, time: {}", test.expr, format_duration_ms(test.eval_time.0));
-        let scatter: Arc<dyn Scatter> = self.around.overlay.clone();
         let time_ms = self.start_ms + test.eval_time.0 as i64;
-        let found = expression::evaluate(Language::PromQl, &scatter, &self.around.query(), &test.expr, time_ms).await;
+        let found =
+            expression::evaluate(Language::PromQl, &self.around.overlay, &self.around.query(), &test.expr, time_ms)
+                .await;
         let mut got: Vec<(Labels, Shown)> = match found {
             Ok(found) => found.into_iter().map(|element| (element.labels.clone(), Shown::of(element))).collect(),
             Err(error) => return Some(format!("{place}, err: {error}")),

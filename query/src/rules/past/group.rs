@@ -72,6 +72,8 @@ pub(super) struct Evaluation<'a> {
     pub(super) around: &'a Surroundings,
     pub(super) which: Which,
     pub(super) steps: Steps,
+    /// Whether an expression that exceeds the memory of a query fails only its own rule.
+    pub(super) skips_large: bool,
 }
 
 /// What one rule gave.
@@ -96,7 +98,9 @@ impl Evaluation<'_> {
                 let before = std::mem::take(&mut out.state.rules[position]);
                 evaluating.push(Box::pin(self.rule(position, before, shows_alerts)));
             }
-            let done: Vec<Outcome> = stream::iter(evaluating).buffer_unordered(RULES_AT_ONCE).try_collect().await?;
+            // The rules share one account, and a small one must not be skipped for the memory of a large one.
+            let width = if self.skips_large { 1 } else { RULES_AT_ONCE };
+            let done: Vec<Outcome> = stream::iter(evaluating).buffer_unordered(width).try_collect().await?;
             let at_once = done.len().min(RULES_AT_ONCE) as u64;
             for Outcome { position, state, recorded, shown, episodes, failed, held, found_bytes } in done {
                 aside::check()?;
@@ -121,7 +125,8 @@ impl Evaluation<'_> {
         let steps = self.steps.earlier(offset_ms);
         let mut held_found = self.around.ctx.memory.open();
         let (found, mut failed) =
-            query::evaluate(self.group.language, self.around, &rule.expr, steps, &mut held_found).await?;
+            query::evaluate(self.group.language, self.around, &rule.expr, steps, self.skips_large, &mut held_found)
+                .await?;
         let found_bytes = points_bytes(&found);
         let mut held = self.around.ctx.memory.open();
         let (mut series, mut shown, mut episodes) = (Vec::new(), Vec::new(), Vec::new());

@@ -28,10 +28,12 @@ impl Pace {
         self.ceiling = STEPS_MAX.min(self.ceiling + self.ceiling / 16 + 1);
     }
 
-    /// Follows a stretch of `steps` that did not fit. Returns whether there is a shorter one.
+    /// Follows a stretch of `steps` that did not fit. Returns whether there is a slower pace.
     pub(super) fn shorten(&mut self, steps: i64) -> bool {
+        // The end of the time may have cut a longer stretch to one step. It still gets its try at the slowest pace.
+        let was_longer = self.steps > 1;
         self.steps = (steps / 4).max(1);
         self.ceiling = (steps / 2).max(1);
-        steps > 1
+        was_longer
     }
 }

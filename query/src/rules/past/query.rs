@@ -1,6 +1,5 @@
 //! An expression at many times. Times at which it fails are told apart from the others.
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use trine_store::model::Labels;
 
@@ -13,7 +12,6 @@ use crate::promql::MatrixSeries;
 use crate::rules::evaluate::Surroundings;
 use crate::rules::expression;
 use crate::rules::group::Language;
-use crate::scatter::Scatter;
 
 /// Times that may fail one by one, before all that is left of a failing stretch counts as failed.
 const FAILURES_MAX: usize = 100;
@@ -34,15 +32,15 @@ impl Failed {
 }
 
 /// Evaluates an expression at all times. `held` grows by the result. An error that passes ends the evaluation, and so does
-/// a lack of memory.
+/// a lack of memory unless `skips_large` is set.
 pub(super) async fn evaluate(
     language: Language,
     around: &Surroundings,
     expr: &str,
     steps: Steps,
+    skips_large: bool,
     held: &mut Charge,
 ) -> Result<(Vec<MatrixSeries>, Failed)> {
-    let scatter: Arc<dyn Scatter> = around.overlay.clone();
     let mut failed = Failed::default();
     let mut parts: Vec<Vec<MatrixSeries>> = Vec::new();
     // The earliest one last.
@@ -55,12 +53,15 @@ pub(super) async fn evaluate(
         }
         let ctx = around.query();
         aside::leave(&ctx).await?;
-        match expression::evaluate_at(language, &scatter, &ctx, expr, next).await {
-            Ok(series) => {
-                held.add(points_bytes(&series) + series_bytes(&series))?;
-                parts.push(series);
+        let found = expression::evaluate_at(language, &around.overlay, &ctx, expr, next).await.and_then(|series| {
+            held.add(points_bytes(&series) + series_bytes(&series))?;
+            Ok(series)
+        });
+        match found {
+            Ok(series) => parts.push(series),
+            Err(error) if error.is_passing() || (!skips_large && matches!(error, Error::Memory(_))) => {
+                return Err(error);
             }
-            Err(error) if error.is_passing() || matches!(error, Error::Memory(_)) => return Err(error),
             Err(error @ (Error::Parse { .. } | Error::Unsupported { .. })) => {
                 failed.add(next.times(), || error.to_string())
             }

@@ -246,3 +246,23 @@ async fn less_memory_gives_the_same_report_in_more_stretches() {
     let refused = within(100 << 10, pods, 1_000 * MINUTE).await;
     assert!(matches!(refused, Err(Error::Memory(_))), "{refused:?}");
 }
+
+#[tokio::test]
+async fn a_backfill_skips_only_the_times_that_exceed_the_memory() {
+    let pods = Overlay::alone();
+    let labels = |pod: i32| Labels::from_pairs([("__name__", "up"), ("pod", &*format!("{pod:01000}"))]).unwrap();
+    pods.add((0..2_000).map(|pod| Sample::float(labels(pod), 10 * MINUTE, 1.0)));
+    let mut groups =
+        groups("groups: [{name: g, rules: [{record: large, expr: up}, {record: small, expr: vector(1)}]}]");
+    groups[0].at_ms = 0;
+    let mut around = around();
+    around.ctx.memory = QueryMemory::new(1 << 30, 1 << 20).account();
+    let mut past = Past::new(groups, Arc::new(pods), None, around, Purpose::Backfill, (0, 19 * MINUTE));
+    let mut points = 0;
+    while let Some(found) = past.advance().await.unwrap() {
+        points += found.iter().flat_map(|rule| &rule.series).map(|series| series.points.len()).sum::<usize>();
+    }
+    let report = past.report(0);
+    let failures = Vec::from_iter(report.groups[0].rules.iter().map(|rule| rule.failures));
+    assert_eq!((points, failures), (20, vec![5, 0]), "{report:?}");
+}
