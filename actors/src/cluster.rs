@@ -471,7 +471,7 @@ impl Cluster {
 
     /// The slots of the queries on this node.
     pub fn query_slots(&self) -> &trine_query::slots::Slots {
-        &self.context.slots
+        &self.context.query_slots
     }
 
     /// The account of the queries on this node.

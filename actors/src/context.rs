@@ -124,7 +124,7 @@ pub(crate) struct NodeContext {
     pub(crate) declared: ArcSwapOption<FileSettings>,
     /// Pool of the shards: encoding and sealing. Queries have another one, so that neither starves the other.
     pub(crate) pool: Pool,
-    pub(crate) slots: Slots,
+    pub(crate) query_slots: Slots,
     pub(crate) seals: Arc<SealCounts>,
     pub(crate) watchdog: Arc<Watchdog>,
     /// Bounds what new replicas fetch.
@@ -191,7 +191,7 @@ impl NodeContext {
             slowness: ArcSwap::default(),
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),
-            slots: Slots::new(config.pool_threads),
+            query_slots: Slots::new(config.pool_threads),
             seals: Arc::default(),
             watchdog: Arc::default(),
             fetches: Arc::new(Fetches::new(config.fetches_max, config.fetch_bytes_per_second)),

@@ -488,7 +488,7 @@ impl Ruler {
             strict: true,
             no_cache: false,
             count_steps: false,
-            slots: self.context.slots.clone(),
+            slots: self.context.query_slots.clone(),
             memory: self.context.budget.rule_queries.account_for(tenant),
         };
         Surroundings {

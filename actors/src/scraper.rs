@@ -146,7 +146,7 @@ impl ClusterEnv {
             strict: true,
             no_cache: true,
             count_steps: false,
-            slots: self.context.slots.clone(),
+            slots: self.context.query_slots.clone(),
             memory,
         };
         let answer = promql::instant(&self.scatter, &ctx, query).await;

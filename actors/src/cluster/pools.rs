@@ -32,7 +32,7 @@ impl ListPools {
     pub(super) async fn answer(&self, context: &NodeContext, services: &Services) -> String {
         let (series, span_metrics) = (services.limits.series_report().await, generator::report(context).await);
         let own = [
-            ("query_slots", context.slots.report()),
+            ("query_slots", context.query_slots.report()),
             ("query_memory", context.budget.queries.report()),
             ("rule_slots", services.ruler.places_report()),
             ("rule_memory", context.budget.rule_queries.report()),

@@ -104,7 +104,7 @@ impl Copier {
         let limits = FragmentLimits::new(u64::MAX, deadline, self.context.budget.queries.account());
         // An answer of another node does not tell damage from an outage of its bucket.
         let strict = !leniency.damage || self.context.meta().tier.is_enabled || self.context.cold.is_used();
-        let slots = self.context.slots.clone();
+        let slots = self.context.query_slots.clone();
         let mut job =
             Job::new(self, QueryContext { strict, slots, ..QueryContext::new(tenant.clone(), deadline, memory) });
         job.leniency = leniency;

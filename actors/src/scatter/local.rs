@@ -149,7 +149,7 @@ impl ClusterScatter {
         asked: &Asked,
         tx: &mpsc::Sender<Replies>,
     ) -> Result<ColdPart> {
-        let (slots, memory) = (&self.context.slots, &work.3.memory);
+        let (slots, memory) = (&self.context.query_slots, &work.3.memory);
         let payer = self.queue.as_ref().unwrap_or(memory.tenant());
         let small = cost.filter(|cost| inline::fits(*cost));
         if let Some(cost) = small

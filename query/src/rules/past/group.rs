@@ -14,6 +14,7 @@ use crate::aside;
 use crate::error::{Error, Result};
 use crate::memory::{Charge, labels_bytes};
 use crate::promql::MatrixSeries;
+use crate::rules::Sample;
 use crate::rules::evaluate::{GroupState, PlannedGroup, RULES_AT_ONCE, RuleState, Surroundings, Which};
 use crate::rules::expression::calls;
 use crate::rules::group::Kind;

@@ -106,14 +106,13 @@ proptest! {
     /// With right checksums too: a block from a hostile hand.
     #[test]
     fn hostile_blocks_never_panic(changes in proptest::collection::vec((any::<u16>(), any::<u8>()), 1..4), piece: Vec<u8>) {
-        use crate::tsdb::chunk::blobs;
         let mut bytes = block();
         for (at, byte) in changes {
             let at = usize::from(at) % bytes.len();
             bytes[at] = byte;
         }
         let _unchecked = read_all(bytes);
-        let _unchecked = blobs::unpack(&piece);
+        let _unchecked = unpack(&piece);
         decode_tables(&piece);
     }
 }

@@ -186,11 +186,11 @@ fn histogram_change(
     sub(change, prev, notes)?;
     if is_counter {
         note_overlap(spans, notes);
-        for i in 1..hs.len() {
-            if spans.resets_at(i) || hs[i].is_reset_after(prev) {
+        for (i, next) in hs.iter().enumerate().skip(1) {
+            if spans.resets_at(i) || next.is_reset_after(prev) {
                 add(change, prev, notes)?;
             }
-            prev = &hs[i];
+            prev = next;
         }
     } else if !is_gauge(first) || !is_gauge(last) {
         notes.add(Note::NotGauge);
