@@ -40,10 +40,14 @@ const METRICS: &[Metric<Snapshot>] = &[
         "Memory held by the bodies of requests in progress, encoded and decoded, in bytes.",
         |s| s.inflight_bytes as f64,
     ),
-    Metric::gauge("trine_api_query_bytes", "Memory held by running queries, in bytes.", |s| s.query_bytes as f64),
-    Metric::gauge("trine_api_query_bytes_max", "Memory that all running queries may hold together, in bytes.", |s| {
-        s.query_bytes_max as f64
+    Metric::gauge("trine_api_query_bytes", "Memory held by running queries, without those of rules, in bytes.", |s| {
+        s.query_bytes as f64
     }),
+    Metric::gauge(
+        "trine_api_query_bytes_max",
+        "Memory that all running queries may hold together, in bytes. Small tenants have a reserve beyond it.",
+        |s| s.query_bytes_max as f64,
+    ),
     Metric::counter(
         "trine_api_query_refusals_total",
         "Times that a query was refused memory, because the query or the node had reached its limit.",

@@ -16,7 +16,7 @@ pub struct AdminPool {
     pub name: String,
     /// `bytes` or `places`.
     pub unit: String,
-    /// All that one tenant may use. Reserves come on top.
+    /// The size of the pool without its reserve. Reserves come on top.
     pub capacity: u64,
     /// Tenants that use the pool, have waited or were refused, by name.
     pub tenants: Vec<AdminPoolUse>,

@@ -205,6 +205,7 @@ pub(crate) struct Frame {
 }
 
 /// Follows a request, and says that the asking node reads [`Frame::sizes`]. Nodes before level 4 ignore it.
+/// `docs/formats/large-traces.md` has the format.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct LargeOptions {
     /// Memory that the asking node has for the spans of a lookup. With 0, the lookup only counts them.
