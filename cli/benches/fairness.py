@@ -149,6 +149,8 @@ def main() -> None:
         multiprocessing.get_context("fork").Process(target=repeat, args=(clients, flags.minutes * 60, 0), daemon=True).start()
         is_whole = measure(small, flags.minutes * 60, notified)
         print("peak MiB of the nodes:", *(f"{node.peak_mib():.0f}" for node in nodes.values()))
+        pages = b"".join(must(small.get("/metrics")) for _ in nodes).decode()
+        print("times that each node turned slow:", *re.findall(r"(?m)^trine_node_slow_total (\S+)", pages))
     if not is_whole:
         raise Failed("the small tenant has a failed request or a loss")
 
