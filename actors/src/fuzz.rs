@@ -369,6 +369,7 @@ fn message_seeds() -> Vec<Vec<u8>> {
         done.encode_to_vec(),
         error.encode_to_vec(),
         join.encode_to_vec(),
+        proto::FragmentRequest { is_for_rules: true, payer: Some("a".into()), ..Default::default() }.encode_to_vec(),
     ]
 }
 

@@ -48,4 +48,9 @@ mod tests {
         let of_rule = FragmentRequest { is_for_rules: true, payer: Some("a".into()), ..Default::default() };
         assert_eq!(hex(&of_rule), "5801620161");
     }
+
+    #[test]
+    fn the_error_about_samples_is_fixed() {
+        assert_eq!(hex(&QueryError { kind: 4, is_about_samples: true, ..Default::default() }), "08042001");
+    }
 }

@@ -34,11 +34,13 @@ pub(crate) fn receive(message: &[u8]) {
     });
 }
 
-/// A handshake as chitchat makes it: its first message, and the answer.
+/// A handshake as chitchat makes it: its first message, the answer, and an answer with all keys.
 pub(crate) fn sample_datagrams() -> Vec<Vec<u8>> {
     let Some(victim) = Victim::new() else { return Vec::new() };
     let answer = victim.runtime.block_on(victim.ask(&victim.greeting));
-    vec![victim.greeting, answer]
+    // A member sends only the keys that the asker's digest lacks. This greeting has an empty digest.
+    let keys = victim.runtime.block_on(victim.ask(b"\x53\xb0\0\0\0\0\x05\0trine"));
+    vec![victim.greeting, answer, keys]
 }
 
 /// A running member, and sockets to send from: what it answers to `sender` is not looked at.
@@ -127,6 +129,7 @@ mod tests {
     fn a_member_goes_on_after_garbage() {
         let samples = sample_datagrams();
         assert!(samples.iter().all(|s| s.len() > 10), "{samples:?}");
+        assert!(samples[2].len() > samples[1].len() + 100, "the keys are missing: {samples:?}");
         for sample in &samples {
             receive(&sample[..sample.len() - 1]);
             receive(sample);

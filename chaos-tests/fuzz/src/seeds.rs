@@ -9,7 +9,7 @@ use trine_api::fuzz as api;
 use trine_query::fragment::{Fragment, Language};
 use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
-use trine_store::codec::put_uvarint;
+use trine_store::codec::{put_bytes, put_ivarint, put_uvarint};
 use trine_store::entry::{
     SealReason, WriteEntryBuilder, encode_delete_tenant, encode_give_up, encode_objects, encode_register,
     encode_rewind, encode_seal, encode_seal_rows,
@@ -60,9 +60,14 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "traceql" => texts(&TRACEQL),
         "traceql_eval" => TRACEQL.iter().map(|q| format!("{q}\0.http.method").into_bytes()).collect(),
         "traceql_field" => texts(&["resource.service.name", "name", "span:duration", r#"."quoted key""#, "1h30m"]),
-        "promql_ask" => asked(Language::PromQl),
+        "promql_ask" => {
+            let mut seeds = asked(Language::PromQl);
+            let bucket_bytes: &[u8] = b"\x38\x05";
+            seeds.push([&seeds[0][..], bucket_bytes].concat());
+            seeds
+        }
         "logql_ask" => asked(Language::LogQl),
-        "traceql_ask" => asked(Language::TraceQl),
+        "traceql_ask" => [asked(Language::TraceQl), vec![some_series()]].concat(),
         "promql_frame" => {
             let subtotals: &[u8] = include_bytes!("../../../query/tests/fixtures/subtotals-level-4.bin");
             let mut seeds = framed(Language::PromQl, 8);
@@ -395,6 +400,20 @@ fn asked(language: Language) -> Vec<Vec<u8>> {
     let reveal: &[u8] = b"\xb2\x06\x0c\x0a\x08\x07\0\0\0\0\0\0\0\x10\x01";
     let revealing = asked.first().map(|fragment| [&fragment.payload[..], reveal].concat());
     asked.iter().map(|fragment| fragment.payload.to_vec()).chain(revealing).collect()
+}
+
+/// A TraceQL request for series in two steps of an hour, with a `series_max` of 1.
+fn some_series() -> Vec<u8> {
+    let mut series = vec![0x0a];
+    put_bytes(&mut series, b"{} | rate() by (name)");
+    for (key, seconds) in [(0x10, sample::NOW_S - 3600), (0x18, 3600)] {
+        series.push(key);
+        put_ivarint(&mut series, seconds * 1_000_000_000);
+    }
+    series.extend_from_slice(b"\x20\x02\x40\x01");
+    let mut request = b"\x08\x01\x3a".to_vec();
+    put_bytes(&mut request, &series);
+    request
 }
 
 /// What shards answer, behind each choice of what was asked.

@@ -505,10 +505,19 @@ impl Steps {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message;
+
     use super::*;
 
     #[test]
     fn the_request_of_level_4_is_read() {
         assert_eq!(bucket_bytes(&Bytes::from_static(b"\x08\x01\x38\x05")), 5);
+    }
+
+    #[test]
+    fn the_fields_for_subtotals_have_their_format() {
+        assert_eq!(Group { takes_subtotals: true, ..Group::default() }.encode_to_vec(), b"\x20\x01");
+        let subtotal = SubtotalMessage { select: 5, step: 300, first: vec![7], ..SubtotalMessage::default() };
+        assert_eq!(subtotal.encode_to_vec(), b"\x08\x05\x10\xac\x02\x1a\x01\x07");
     }
 }

@@ -180,3 +180,15 @@ mod labels {
         Labels::from_pairs(super::pairs::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_alert_keeps_its_text_between_nodes() {
+        let text = r#"{"labels":{"a":"b","c":"d"},"annotations":{"e":"f"},"state":"Firing","active_at_ms":5,"keep_firing_since_ms":null,"value":4607182418800017408}"#;
+        let alert: AlertStatus = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_string(&alert).unwrap(), text);
+    }
+}

@@ -133,6 +133,12 @@ mod tests {
     }
 
     #[test]
+    fn warnings_have_their_format() {
+        let response = pb::SearchResponse { warnings: vec!["w".to_owned()], ..pb::SearchResponse::default() };
+        assert_eq!(response.encode_to_vec(), b"\xc2\x3e\x01w");
+    }
+
+    #[test]
     fn joined_updates_have_each_series_once_and_in_order_of_time() {
         let update = |times: &[i64]| {
             let samples = times.iter().map(|&timestamp_ms| pb::Sample { timestamp_ms, value: 1.0 }).collect();

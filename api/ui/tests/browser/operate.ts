@@ -62,6 +62,15 @@ export function operateTests(shop: Shop): void {
     });
   });
 
+  it('shows the share of a tenant in a pool', async () => {
+    await pushGauge(shop.node, 'pooled', 'cart_items', [{ region: 'north' }]);
+    await visit(shop.base, async (page) => {
+      await page.goto('ui/limits?tenant=pooled&search=pooled');
+      const pools = card(page, 'Shared pools');
+      await pools.getByRole('row', { name: /^pooled series [1-9]/ }).waitFor();
+    });
+  });
+
   it('shows the ledger with a recount, and changes a limit', async () => {
     await pushLines(shop.node, 'counted', { app: 'counted' }, numbered('line', 37));
     await visit(

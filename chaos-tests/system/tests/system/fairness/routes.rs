@@ -17,11 +17,15 @@ async fn metric(http: &Http, name: &str) -> u64 {
     value.unwrap().parse::<f64>().unwrap() as u64
 }
 
-/// Returns the last line of the answer.
 async fn preview(http: &Http, interval: &str, expr: &str) -> Value {
+    preview_with(http, &format!("start_unix_ms={}", now_ms() - DAY_MS), interval, expr).await
+}
+
+/// Returns the last line of the answer.
+async fn preview_with(http: &Http, params: &str, interval: &str, expr: &str) -> Value {
     let rules =
         json!({"groups": [{"name": "g", "interval": interval, "rules": [{"alert": "A", "expr": expr, "for": "5m"}]}]});
-    let path = format!("/trine/v1/backtest?start_unix_ms={}", now_ms() - DAY_MS);
+    let path = format!("/trine/v1/backtest?{params}");
     let text = http.post(&path, &[JSON], rules.to_string().into()).await.success().unwrap().text();
     serde_json::from_str(text.lines().last().unwrap()).unwrap()
 }
@@ -58,4 +62,35 @@ async fn an_operator_sees_and_stops_a_preview() {
     };
     let (last, status) = tokio::join!(preview(&cluster.http, "1ms", "vector(7)"), stop);
     assert_eq!(last, json!({"error": "an operator has stopped the query"}), "{status}");
+}
+
+#[tokio::test]
+async fn a_preview_obeys_its_tenants_limits_of_samples_and_series() {
+    let cluster = Cluster::one(&[]).await;
+    let (http, time_ms) = (&cluster.http, now_ms() - 300_000);
+    data::series(http, 20, time_ms).await;
+    let time_ns = (time_ms * 1_000_000).to_string();
+    let stream = |n: u32| json!({"stream": {"app": "a", "n": n.to_string()}, "values": [[time_ns, "line"]]});
+    let body = json!({"streams": Vec::from_iter((0..20).map(stream))});
+    data::post(http, "/loki/api/v1/push", JSON, body.to_string().into()).await;
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    for (language, expr, limit, refusal) in [
+        ("promql", "last_over_time(m[1h])", "metrics.max_samples_per_query", "too many samples"),
+        ("logql", r#"count_over_time({app="a"}[1h])"#, "logs.max_query_series", "maximum number of series (5)"),
+    ] {
+        let params = format!("language={language}&start_unix_ms={time_ms}");
+        let last = preview_with(http, &params, "1m", expr).await;
+        assert_eq!(last["report"]["groups"][0]["rules"][0]["episodes"].as_array().map(Vec::len), Some(20), "{last}");
+
+        let change = json!({"tenant": "default", "settings": {limit: "5"}});
+        let request = client.patch(format!("{}/admin/v1/settings", http.base())).json(&change);
+        request.send().await.unwrap().error_for_status().unwrap();
+        until(limit, TIMEOUT, || async {
+            let last = preview_with(http, &params, "1m", expr).await;
+            let rule = &last["report"]["groups"][0]["rules"][0];
+            let is_refused = rule["error"].as_str().is_some_and(|error| error.contains(refusal));
+            if is_refused && rule["episodes"] == json!([]) { Ok(()) } else { Err(last.to_string()) }
+        })
+        .await;
+    }
 }

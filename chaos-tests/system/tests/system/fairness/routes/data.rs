@@ -11,7 +11,7 @@ use super::{JSON, TIMEOUT};
 
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
 
-async fn post(http: &Http, path: &str, content_type: (&str, &str), body: Vec<u8>) {
+pub(super) async fn post(http: &Http, path: &str, content_type: (&str, &str), body: Vec<u8>) {
     until(path, TIMEOUT, || async { http.post(path, &[content_type], body.clone()).await.success().map(drop) }).await;
 }
 
