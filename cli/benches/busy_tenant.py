@@ -41,7 +41,7 @@ class BusyTenant(Tenant):
             ("stalled tails", stalled(10, lambda: self.unread("/loki/api/v1/tail", WEBSOCKET, query='{app="burst"}')), 5),
             ("lines for the tails", lambda: self.lines({"app": "burst"}, ["at Cart.add(Cart.java:12) " * 80] * 500), 3),
             ("series with ids", lambda: self.samples(b"%s%032x" % (request, next(ids)) for _ in steps), 1),
-            *[("scans", lambda: self.get("/loki/api/v1/query", query=SCAN), 1)] * 3,
+            *[("scans", lambda: self.get("/loki/api/v1/query", query=SCAN, nocache=1), 1)] * 3,
             ("unread graphs", stalled(12, lambda: self.unread("/api/v1/query_range", "", **graph)), 5),
             ("spans with ids", lambda: self.spans(f"GET /orders/{next(ids)}" for _ in steps), 10),
         ]

@@ -125,7 +125,7 @@ def parse_flags() -> argparse.Namespace:
     parser.add_argument("--alertmanager", required=True, metavar="FILE", help="binary of Alertmanager")
     parser.add_argument("--minutes", type=int, default=10, help="length of the load [default: %(default)s]")
     parser.add_argument("--tenants", type=int, default=6, help="number of busy tenants [default: %(default)s]")
-    parser.add_argument("--alerts", type=int, default=75_000, help="alerts of each busy tenant [default: %(default)s]")
+    parser.add_argument("--alerts", type=int, default=12_500, help="alerts of each busy tenant [default: %(default)s]")
     return parser.parse_args()
 
 
