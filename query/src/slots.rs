@@ -1,6 +1,7 @@
 //! The slots in which the fragments and evaluations of a node take turns (ADR 0068).
 //!
 //! A job runs on a blocking thread, and pauses inside a check of its `Stop`. `queue` decides, and [`Turn`] is the job's side.
+mod brake;
 mod queue;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use trine_store::fair::{Limit, Pool, Report};
 
+use self::brake::{Brake, PROBE_INTERVAL};
 use self::queue::{Owner, Phase, Queue, SLICE, Seat, Trial};
 pub use self::turn::Turn;
 pub(crate) use self::turn::{check_turn, current_turn, is_crowded, with_turn};
@@ -42,6 +44,8 @@ struct Shared {
 struct State {
     queue: Queue<Job>,
     dispatched: Duration,
+    /// Whether a task measures the lateness of the runtime.
+    has_probe: bool,
 }
 
 struct Job {
@@ -90,7 +94,7 @@ impl Slots {
         let tallies = Pool::new(Limit { capacity: queue.slots(), reserve: 0 });
         #[expect(clippy::disallowed_methods, reason = "turns are measured in real time")]
         let epoch = Instant::now();
-        let state = Mutex::new(State { queue, dispatched: Duration::ZERO });
+        let state = Mutex::new(State { queue, dispatched: Duration::ZERO, has_probe: false });
         Self(Arc::new(Shared { epoch, state, is_crowded: AtomicBool::new(false), tallies }))
     }
 
@@ -190,9 +194,29 @@ impl Slots {
         let (mut state, now) = self.lock();
         let changed = change(&mut state.queue, now);
         let starts = state.grant(now, &self.0.is_crowded);
+        let needs_probe = !state.has_probe && state.queue.has_busy_tenants(now);
+        let runtime = needs_probe.then(Handle::try_current).and_then(|runtime| runtime.ok());
+        state.has_probe |= runtime.is_some();
         drop(state);
         spawn(starts);
+        if let Some(runtime) = runtime {
+            runtime.spawn(self.clone().probe());
+        }
         changed
+    }
+
+    /// Tells the brake the lateness of the runtime, while several tenants are busy. That also ends its rests.
+    async fn probe(self) {
+        loop {
+            let due = tokio::time::Instant::now() + PROBE_INTERVAL;
+            tokio::time::sleep_until(due).await;
+            self.change(|queue, _| queue.brake.note_lateness(due.elapsed()));
+            let (mut state, now) = self.lock();
+            if !state.queue.has_busy_tenants(now) {
+                (state.has_probe, state.queue.brake) = (false, Brake::default());
+                return;
+            }
+        }
     }
 
     /// Time alone frees the slots of jobs that hang, and allows trials.

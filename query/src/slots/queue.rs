@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use trine_store::fair::{Limit, Standing, Verdict};
 
+use super::brake::Brake;
+
 /// Length of a turn.
 pub(super) const SLICE: Duration = Duration::from_millis(50);
 /// A job that reaches no check for this long loses its slot. Its disk may hang.
@@ -19,6 +21,10 @@ pub(super) const LONG: Duration = Duration::from_millis(500);
 const HALF_LIFE: Duration = Duration::from_secs(2);
 /// Idle tenants whose recent time is kept. With names of 150 bytes, that is about 1 MiB.
 const IDLE_MAX: usize = 4096;
+/// Recent time of a tenant that uses a quarter of a slot.
+const BUSY_SECONDS: f64 = 0.7;
+/// Under the brake, a tenant's new jobs pass its long ones for so long.
+const PASSED_MAX: Duration = Duration::from_secs(2);
 const WAITING_PER_CORE: u64 = 64;
 /// Seats of each kind for tenants below an equal share.
 const SEATS_RESERVED: u64 = 32;
@@ -126,6 +132,12 @@ impl<T> Group<T> {
         load
     }
 
+    /// Whether the brake applies.
+    fn is_busy(&self, now: Duration) -> bool {
+        let is_old = |entry: &Entry<T>| entry.phase != Phase::New && entry.is_long && now >= entry.began + LONG;
+        !self.owner.is_rules && (self.entries.iter().any(is_old) || self.recent.seconds_at(now) > BUSY_SECONDS)
+    }
+
     /// An evaluation does not count: a refusal would waste its fragments, and its memory bounds it.
     fn waiting(&self) -> impl DoubleEndedIterator<Item = &Entry<T>> {
         self.entries.iter().filter(|entry| entry.phase == Phase::New && entry.seat == Seat::Fragment)
@@ -152,13 +164,21 @@ pub(super) struct Queue<T> {
     /// Whether the long jobs of several tenants wanted all cores at the last grant. They then get one thread for each core,
     /// because more would only hold up raft and writes. One tenant alone overlaps its waits for the disk.
     pub(super) is_crowded: bool,
+    pub(super) brake: Brake,
     groups: Vec<Group<T>>,
     idle: HashMap<Owner, Recent>,
 }
 
 impl<T> Queue<T> {
     pub(super) fn new(cores: usize) -> Self {
-        Self { cores: cores.max(1) as u64, tickets: 0, is_crowded: false, groups: Vec::new(), idle: HashMap::new() }
+        Self {
+            cores: cores.max(1) as u64,
+            tickets: 0,
+            is_crowded: false,
+            brake: Brake::default(),
+            groups: Vec::new(),
+            idle: HashMap::new(),
+        }
     }
 
     /// Two for each core, because a job also waits for the disk. Rules have one more.
@@ -227,16 +247,19 @@ impl<T> Queue<T> {
     /// Gives a free slot to the job whose turn it is.
     pub(super) fn grant(&mut self, now: Duration) -> Option<&mut Entry<T>> {
         let (queries, rules) = (self.load(false, now), self.load(true, now));
-        self.is_crowded = queries.competing + rules.competing >= self.cores && self.tenants_compete();
+        let is_braking = self.brake.is_on() && self.has_busy_tenants(now);
+        let busy_may_run = !is_braking || self.has_braked_slot(now);
+        self.is_crowded = is_braking || (queries.competing + rules.competing >= self.cores && self.tenants_compete());
         let has_room = queries.running + rules.running.saturating_sub(1) < self.slots();
         // Beyond their own slot and half of the others, rules get only the slots that no query wants.
         let rules_lead = rules.running <= self.cores;
+        let is_passed = |entry: &Entry<T>| is_braking && entry.is_long && now < entry.since + PASSED_MAX;
         let offers = self.groups.iter().enumerate().filter_map(|(index, group)| {
             let is_rules = group.owner.is_rules;
             let has_slot = has_room || (is_rules && rules.running == 0);
-            let own = has_slot.then(|| group.load(now))?;
+            let own = (has_slot && (busy_may_run || !group.is_busy(now))).then(|| group.load(now))?;
             let (all, others) = if is_rules { (&rules, &queries) } else { (&queries, &rules) };
-            let (ticket, position, seat) = self.first_ready(group, &own, all, self.long_max(others))?;
+            let (ticket, position, seat) = self.first_ready(group, &own, all, self.long_max(others), is_passed)?;
             let seconds = group.recent.seconds_at(now) + own.running as f64 * SLICE.as_secs_f64();
             Some(((is_rules != rules_lead, (seconds * 1e6) as u64, ticket), index, position, seat))
         });
@@ -248,6 +271,18 @@ impl<T> Queue<T> {
         entry.waited += now.saturating_sub(entry.since);
         (entry.seat, entry.phase, entry.since) = (seat, Phase::Running, now);
         Some(entry)
+    }
+
+    /// Whether several tenants are busy. One alone is never braked.
+    pub(super) fn has_busy_tenants(&self, now: Duration) -> bool {
+        self.groups.len() > 1 && self.groups.iter().filter(|group| group.is_busy(now)).nth(1).is_some()
+    }
+
+    /// Under the brake, all busy tenants share half of the cores, and rest between turns.
+    fn has_braked_slot(&self, now: Duration) -> bool {
+        let running: u64 =
+            self.groups.iter().filter(|group| group.is_busy(now)).map(|group| group.load(now).running).sum();
+        running < self.cores.div_ceil(2) && !self.brake.is_resting(now)
     }
 
     fn tenants_compete(&self) -> bool {
@@ -266,7 +301,14 @@ impl<T> Queue<T> {
     }
 
     /// The ticket, position and seat of the first job of a group that could use a slot.
-    fn first_ready(&self, group: &Group<T>, own: &Load, all: &Load, long_max: u64) -> Option<(u64, usize, Seat)> {
+    fn first_ready(
+        &self,
+        group: &Group<T>,
+        own: &Load,
+        all: &Load,
+        long_max: u64,
+        is_passed: impl Fn(&Entry<T>) -> bool,
+    ) -> Option<(u64, usize, Seat)> {
         let is_free = SEATS.map(|seat| self.has_seat(seat, own, all));
         let is_stuck = own.has_long_fragment || own.seats[Seat::Fragment as usize] == 0;
         let seat_for = |entry: &Entry<T>| match entry.phase {
@@ -283,7 +325,7 @@ impl<T> Queue<T> {
         let entries = group.entries.iter().enumerate();
         entries
             .filter_map(|(position, entry)| Some((entry.ticket, position, seat_for(entry)?)))
-            .min_by_key(|ready| ready.0)
+            .min_by_key(|ready| (is_passed(&group.entries[ready.1]), ready.0))
     }
 
     /// A tenant above its share yields by beginning no more jobs.
@@ -312,11 +354,15 @@ impl<T> Queue<T> {
     pub(super) fn shift(&mut self, id: u64, phase: Phase, threads: u32, now: Duration) {
         debug_assert_ne!(phase, Phase::Running, "only a grant lets a job run");
         let Some((index, position)) = self.find(id) else { return };
+        let is_braked = self.brake.is_on() && self.groups[index].is_busy(now);
         let Group { recent, entries, .. } = &mut self.groups[index];
         let entry = &mut entries[position];
         let lasted = now.saturating_sub(entry.since);
         match entry.phase {
             Phase::Running => {
+                if is_braked {
+                    self.brake.note_turn(lasted, now);
+                }
                 *recent =
                     Recent { seconds: recent.seconds_at(now) + (lasted * threads.max(1)).as_secs_f64(), since: now };
             }

@@ -115,6 +115,28 @@ fn long_jobs_of_several_tenants_run_one_to_a_core() {
 }
 
 #[test]
+fn late_requests_brake_only_the_searches_of_several_busy_tenants() {
+    let late = |jobs: &[(&'static str, usize)], lateness_ms| {
+        let mut node = Node::with(jobs);
+        node.pass(100);
+        (0..200).for_each(|_| node.queue.brake.note_lateness(Duration::from_millis(lateness_ms)));
+        let mut turns = 0;
+        for _ in 0..30 {
+            turns += node.pass(1).values().sum::<usize>();
+            node.grant();
+        }
+        for name in ["small", "a!"] {
+            let id = node.enter(name);
+            assert!(node.runs(id), "{name}: {node:#?}");
+        }
+        turns
+    };
+    assert_eq!(late(&[("a", 3)], 50), 90);
+    assert_eq!(late(&[("a", 3), ("b", 3)], 2), 60);
+    assert_eq!(late(&[("a", 3), ("b", 3)], 50), 11);
+}
+
+#[test]
 fn a_full_queue_refuses_its_largest_tenant() {
     let mut node = Node::with(&[("a", 3), ("b", 1 + 28), ("a", 99)]);
     let last = node.enter("a");
