@@ -810,6 +810,8 @@ export interface components {
             ready: boolean;
             /** Format: int32 */
             replicas_count: number;
+            /** @description The part of the node that is much slower than on a majority: `cpu`, `disk` or `network`; null if there is none. */
+            slow: string | null;
             version: string;
             /**
              * Format: int32
@@ -943,6 +945,46 @@ export interface components {
             /** Format: int64 */
             series: number;
             value: string;
+        };
+        /** @description One pool. */
+        AdminPool: {
+            /**
+             * Format: int64
+             * @description The size of the pool without its reserve. Reserves come on top.
+             */
+            capacity: number;
+            name: string;
+            /** @description Tenants that use the pool, have waited or were refused, by name. */
+            tenants: components["schemas"]["AdminPoolUse"][];
+            /** @description `bytes` or `places`. */
+            unit: string;
+        };
+        /** @description One tenant in a pool. Counts begin with each node's process. */
+        AdminPoolUse: {
+            /**
+             * Format: int64
+             * @description Its largest share on one node. Each node judges alone.
+             */
+            node_percent_max: number;
+            /**
+             * Format: int64
+             * @description Requests that were refused or had to yield.
+             */
+            refusals: number;
+            /** @description A name in angle brackets stands for work of Trine itself. */
+            tenant: string;
+            /** Format: int64 */
+            used: number;
+            /** Format: int64 */
+            waited_ms: number;
+            /** Format: int64 */
+            waits: number;
+        };
+        /** @description The pools that tenants share, added up over all nodes. */
+        AdminPools: {
+            pools: components["schemas"]["AdminPool"][];
+            /** @description One for each node whose figures are missing. */
+            warnings: string[];
         };
         /** @description The queries that clients wait for. */
         AdminQueries: {
@@ -2908,6 +2950,9 @@ export type AdminOperation = components['schemas']['AdminOperation'];
 export type AdminOperationState = components['schemas']['AdminOperationState'];
 export type AdminOperations = components['schemas']['AdminOperations'];
 export type AdminPairCardinality = components['schemas']['AdminPairCardinality'];
+export type AdminPool = components['schemas']['AdminPool'];
+export type AdminPoolUse = components['schemas']['AdminPoolUse'];
+export type AdminPools = components['schemas']['AdminPools'];
 export type AdminQueries = components['schemas']['AdminQueries'];
 export type AdminQuery = components['schemas']['AdminQuery'];
 export type AdminRecovery = components['schemas']['AdminRecovery'];
