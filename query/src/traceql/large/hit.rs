@@ -1,4 +1,6 @@
 //! Searches a large trace, and keeps only the spans that the answer shows.
+use trine_store::model::Value;
+
 use super::LargeTrace;
 use super::listing::Listing;
 use crate::error::Result;
@@ -85,11 +87,19 @@ impl LargeTrace<'_> {
             Ok(())
         })?;
         keep_earliest(&mut listing, spans_max)?;
-        Ok(if overlaps && !listing.sets.is_empty() {
-            self.hit(listing.sets, listing.is_shortened)
-        } else {
-            Verdict::Miss
-        })
+        if !overlaps || listing.sets.is_empty() {
+            return Ok(Verdict::Miss);
+        }
+        // A test for the root needs no tree, but it also shows the parent's number of other spans. Only the tree has that one.
+        let needs_tree = |attr: &(String, Value)| attr.0 == "nestedSetParent" && matches!(attr.1, Value::Int(0..));
+        let spans = &mut listing.sets[0].spans;
+        if spans.iter().flat_map(|span| &span.attrs).any(needs_tree) {
+            if let Some(verdict) = if_it_fits(self.search_packed(question, reader))? {
+                return Ok(verdict);
+            }
+            spans.iter_mut().for_each(|span| span.attrs.retain(|attr| !needs_tree(attr)));
+        }
+        Ok(self.hit(listing.sets, listing.is_shortened))
     }
 
     fn search_packed(&self, question: &Question<'_>, reader: &mut SpanReader) -> Result<Verdict> {
