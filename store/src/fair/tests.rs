@@ -1,3 +1,4 @@
+//! The rule and the pool, with small numbers.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake, Waker};
