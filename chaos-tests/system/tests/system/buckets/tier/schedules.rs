@@ -80,7 +80,7 @@ async fn a_folder_without_a_schedule_fails_its_job_if_it_cannot_be_kept_up() {
     trine(&cluster, &format!("backup create --to {former} --every 1h"), 0, &["done"]).await;
     // No file can replace a directory, whatever the user's permissions are.
     std::fs::create_dir_all(dirs[0].path().join("successors/obstacle")).unwrap();
-    trine(&cluster, &format!("backup create --to {newer} --every 1h"), 0, &["done"]).await;
+    trine(&cluster, &format!("backup create --to {newer} --every 1h"), 0, &["copied", former]).await;
     until("the failure of the job", TIMEOUT, || async {
         let page = cluster.http.get("/metrics", &[]).await.text();
         let lines = Vec::from_iter(page.lines().filter(|line| line.contains("backup_expiry")));
