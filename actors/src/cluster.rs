@@ -474,6 +474,11 @@ impl Cluster {
         &self.context.query_slots
     }
 
+    /// The memory budget of this node.
+    pub fn budget(&self) -> &Arc<crate::host::budget::Budget> {
+        &self.context.budget
+    }
+
     /// The account of the queries on this node.
     pub fn query_memory(&self) -> &QueryMemory {
         &self.context.budget.queries

@@ -12,6 +12,7 @@ pub(crate) mod note;
 pub(crate) mod owner;
 pub(crate) mod pace;
 pub mod slowness;
+pub mod valve;
 #[cfg(debug_assertions)]
 pub mod virtual_host;
 pub mod watchdog;

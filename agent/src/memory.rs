@@ -8,10 +8,15 @@ const V1_FILES: [&str; 1] = ["memory.limit_in_bytes"];
 
 /// Bytes, from the system; 1 GiB where it tells nothing.
 pub fn limit_bytes() -> u64 {
+    known_limit_bytes().unwrap_or(1 << 30)
+}
+
+/// The limit in bytes, if the system tells any.
+pub fn known_limit_bytes() -> Option<u64> {
     let machine = fs::read_to_string("/proc/meminfo").ok().and_then(|text| machine_bytes(&text));
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let group = group_bytes(Path::new("/sys/fs/cgroup"), &groups);
-    [group, machine].into_iter().flatten().min().unwrap_or(1 << 30)
+    [group, machine].into_iter().flatten().min()
 }
 
 fn machine_bytes(meminfo: &str) -> Option<u64> {

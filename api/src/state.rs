@@ -262,6 +262,11 @@ impl Api {
         &self.0.tails
     }
 
+    /// Shrinks the memory of tails, or restores it. Backlogs drop their excess once any of them gets a line.
+    pub fn set_tails_narrow(&self, is_narrow: bool) {
+        self.0.tails.memory.set_narrow(is_narrow);
+    }
+
     pub(crate) fn remote_reads(&self) -> &Places {
         &self.0.remote_reads
     }

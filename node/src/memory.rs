@@ -1,4 +1,6 @@
 //! The memory budget of a node whose configuration names none.
+pub(crate) mod sampler;
+
 use tracing::warn;
 use trine_agent::memory::limit_bytes;
 

@@ -71,6 +71,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let backend = Backend::new(admin.clone());
     let metrics = Arc::new(telemetry::metrics::NodeMetrics::new(cluster.clone(), expiry.clone()));
     let api = Api::new(backend.clone(), config.api_config(), vec![metrics.clone()]);
+    let _sampling = memory::sampler::start(cluster.budget().clone(), api.clone()).map_err(io("watch the memory"))?;
     admin.share_pools(api.clone());
     admin.share_queries(api.clone());
     let usage = Recorder::start(&api, &config.node.data_dir);

@@ -150,6 +150,13 @@ impl QueryMemory {
         self.0.pool.as_ref().map_or_else(|| Report { capacity: self.0.bytes_max, ..Report::default() }, Pool::report)
     }
 
+    /// See [`Pool::set_narrow`]. Memory that is not shared keeps its size.
+    pub fn set_narrow(&self, is_narrow: bool) {
+        if let Some(pool) = &self.0.pool {
+            pool.set_narrow(is_narrow);
+        }
+    }
+
     fn open(&self, lease: Option<Lease>, bytes_max: u64) -> Account {
         let is_of_tenant = bytes_max < self.0.query_bytes_max;
         let bytes_max = bytes_max.min(self.0.query_bytes_max);
@@ -268,7 +275,8 @@ impl Account {
         if let Some(lease) = &self.0.lease {
             lease.count_refusal();
         }
-        Exceeded::Node { bytes_max: self.0.node.0.bytes_max }
+        let node = &*self.0.node.0;
+        Exceeded::Node { bytes_max: node.pool.as_ref().map_or(node.bytes_max, |pool| pool.limit().capacity) }
     }
 
     /// See [`crate::fair::Claim::set_stalled`].
@@ -510,6 +518,21 @@ mod tests {
         let large = memory.report().tenants["a"];
         assert_eq!((large.used, large.refusals, memory.held_bytes()), (0, 2, 1 << 20));
         assert!(first.charge(1).is_ok(), "an empty account begins anew");
+    }
+
+    #[test]
+    fn narrow_memory_ends_the_largest_queries_and_admits_a_small_tenant_meanwhile() {
+        let memory = QueryMemory::shared(Limit { capacity: 64 << 20, reserve: 32 << 20 }, 32 << 20);
+        let charge = |tenant: &str, mebibytes: u64| memory.account_for(&tenant.into()).charge(mebibytes << 20);
+        let held = [charge("a", 30), charge("a", 2), charge("b", 20), charge("c", 4)].map(Result::unwrap);
+        memory.set_narrow(true);
+        assert_eq!(held.each_ref().map(|one| one.account().must_yield()), [true, false, true, false]);
+        assert!(charge("small", 1).is_ok(), "{:?}", memory.report());
+        drop(held);
+        assert_eq!(charge("a", 17).unwrap_err(), Exceeded::Node { bytes_max: 16 << 20 });
+        assert!(charge("a", 16).is_ok());
+        memory.set_narrow(false);
+        assert!(charge("a", 32).is_ok());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The node's memory budget and how it is shared out (P6).
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::futures::Notified;
@@ -9,6 +9,7 @@ use trine_query::memory::QueryMemory;
 use trine_store::fair::{Limit, Pool};
 use trine_store::tsdb::BlockCache;
 
+use super::valve::Stage;
 use super::write_reserves::WriteReserves;
 
 /// Shares of the budget, in bytes. One place, so that they add up.
@@ -16,6 +17,7 @@ use super::write_reserves::WriteReserves;
 /// A reserve admits small tenants to a full pool (ADR 0067). The reserve of series can stay in use for days, so
 /// samples and heads shrink by as much. The other reserves, `rule_queries` and `tails` come from the room between the
 /// budget and the memory limit, which is twice the budget: see [`Self::pools_bytes`].
+/// All shares together exceed that limit, so [`super::valve`] shrinks some of them near it.
 #[derive(Clone, Copy, Debug)]
 pub struct Shares {
     /// Parts between their decoding and their acknowledgement.
@@ -138,6 +140,8 @@ pub struct Budget {
     pub(crate) write_reserves: WriteReserves,
     inflight: Arc<Semaphore>,
     seals: Arc<Semaphore>,
+    /// The number of the [`Stage`] of the valve.
+    stage: AtomicU8,
     heads_bytes: AtomicU64,
     /// The part of `heads_bytes` that the share of series pays for.
     series_bytes: AtomicU64,
@@ -193,12 +197,41 @@ impl Budget {
             write_reserves: WriteReserves::new(shares.inflight),
             inflight: Arc::new(Semaphore::new(permits)),
             seals: Arc::new(Semaphore::new(seal_permits(shares.seals) as usize)),
+            stage: AtomicU8::new(Stage::Open as u8),
             heads_bytes: AtomicU64::new(0),
             series_bytes: AtomicU64::new(0),
             shrinking: AtomicU64::new(0),
             shrunk: Notify::new(),
             pressed: Notify::new(),
         }
+    }
+
+    /// Shrinks or restores the shares that yield near the memory limit.
+    pub fn set_stage(&self, stage: Stage) {
+        self.stage.store(stage as u8, Ordering::Relaxed);
+        self.queries.set_narrow(stage >= Stage::Searches);
+        self.rule_queries.set_narrow(stage >= Stage::Rules);
+    }
+
+    /// The number of the current [`Stage`].
+    pub fn stage_number(&self) -> u8 {
+        self.stage.load(Ordering::Relaxed)
+    }
+
+    /// Refills the reserve of writes, unless the heads are full. A long [`Stage::Writes`] would otherwise stop all tenants.
+    pub fn renew_write_reserve(&self) {
+        if self.heads_have_room() {
+            self.write_reserves.release_heads();
+        }
+    }
+
+    /// Whether a part may enter the heads. `tenant` is called only if the part needs the reserve.
+    pub(crate) fn admit_part<'a>(&self, tenant: impl FnOnce() -> &'a str, bytes: usize) -> bool {
+        if self.heads_have_room() && self.stage_number() < Stage::Writes as u8 {
+            self.write_reserves.release_heads();
+            return true;
+        }
+        self.write_reserves.try_heads(tenant(), bytes)
     }
 
     /// Room for a part of that many bytes until the permit is dropped; `None` when the bound is reached.
@@ -366,6 +399,37 @@ mod tests {
         let (search, rule) = (budget.queries.account_for(&tenant), budget.rule_queries.account_for(&tenant));
         assert!(search.charge(1).is_err() && !search.is_for_rules());
         assert!(rule.charge(10 << 20).is_ok() && rule.is_for_rules());
+    }
+
+    #[test]
+    fn each_stage_refuses_more_large_work_and_no_small_work() {
+        let budget = Budget::new(1 << 30);
+        let admits = |bytes: usize| {
+            let fits = |memory: &QueryMemory| memory.account_for(&"a".into()).charge(bytes as u64).is_ok();
+            [fits(&budget.queries), fits(&budget.rule_queries), budget.admit_part(|| "a", bytes)]
+        };
+        for (stage, large) in [
+            (Stage::Searches, [false, true, true]),
+            (Stage::Rules, [false, false, true]),
+            (Stage::Writes, [false; 3]),
+            (Stage::Open, [true; 3]),
+        ] {
+            budget.set_stage(stage);
+            assert_eq!((admits(60 << 20), admits(1 << 20)), (large, [true; 3]), "{stage:?}");
+        }
+    }
+
+    #[test]
+    fn the_last_stage_slows_a_flood_of_writes_and_admits_a_small_tenant() {
+        let budget = Budget::new(1 << 30);
+        let flood = || (0..100).filter(|_| budget.admit_part(|| "flood", 1 << 20)).count();
+        budget.set_stage(Stage::Writes);
+        assert_eq!((flood(), budget.admit_part(|| "small", 64 << 10)), (4, true));
+        budget.renew_write_reserve();
+        assert_eq!(flood(), 4);
+        budget.heads_changed(0, budget.shares.heads_hard);
+        budget.renew_write_reserve();
+        assert_eq!(flood(), 0, "full heads keep their bound");
     }
 
     #[test]

@@ -147,9 +147,7 @@ impl ShardHandle {
                 PartRoom::Reserve { _claim: claim.ok_or(SubmitError::Busy { what: SubmitError::PARTS })? }
             }
         };
-        if self.budget.heads_have_room() {
-            reserves.release_heads();
-        } else if !reserves.try_heads(tenant(), part.len()) {
+        if !self.budget.admit_part(tenant, part.len()) {
             return Err(SubmitError::Busy { what: SubmitError::HEADS });
         }
         Ok(room)

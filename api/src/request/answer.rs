@@ -79,6 +79,7 @@ async fn watch(transfer: Weak<Transfer>, ended: impl Future<Output = ApiError>) 
         reason = look_until_refused(&transfer) => reason?,
     };
     if transfer.upgrade()?.is_live_stream() {
+        // Both sleeps are deadlines: the end of the transfer cancels this task.
         sleep(LAST_WORDS).await;
     }
     transfer.upgrade()?.cut(reason);

@@ -15,6 +15,7 @@ struct Large;
 
 /// Notes the size of an answer before the compression hides it.
 pub(super) fn mark(mut response: Response) -> Response {
+    // An answer without a readable length counts as large.
     let announced = || response.headers().get(CONTENT_LENGTH)?.to_str().ok()?.parse::<u64>().ok();
     let is_large = response.body().size_hint().exact().or_else(announced).is_none_or(|bytes| bytes > INLINE_BYTES_MAX);
     if is_large && !response.headers().contains_key(CONTENT_ENCODING) {

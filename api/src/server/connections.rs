@@ -31,7 +31,7 @@ pub struct Connections {
     ending: Option<watch::Receiver<bool>>,
 }
 
-/// Room for one connection, until dropped. `None` once the node ends.
+/// Room for one connection, until dropped. It is never `None`, because the semaphore is never closed.
 pub(crate) type Slot = Option<OwnedSemaphorePermit>;
 
 impl Connections {

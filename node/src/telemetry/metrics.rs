@@ -99,6 +99,11 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::gauge("trine_node_memory_budget_bytes", "Memory budget of the node, in bytes.", |s| {
         s.status.memory_budget_bytes as f64
     }),
+    Metric::gauge(
+        "trine_node_memory_pressure",
+        "Work that yields near the memory limit: 0 none, 1 searches and tails, 2 also rules, 3 also writes.",
+        |s| f64::from(s.cluster.budget().stage_number()),
+    ),
     Metric::labelled(
         Gauge,
         "trine_node_memory_used_bytes",

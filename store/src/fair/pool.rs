@@ -14,6 +14,8 @@ const TALLIES_MAX: usize = 4096;
 const AHEAD_PART: u64 = 64;
 /// Tenants that the last room of a pool holds at once.
 const LAST_ROOM_TENANTS: u64 = 8;
+/// A narrow pool keeps this part of its capacity and reserve.
+const NARROW_PART: u64 = 4;
 
 /// Bytes or places that tenants share. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -23,6 +25,7 @@ pub struct Pool(Arc<Shared>);
 struct Shared {
     limit: Limit,
     last_room: u64,
+    is_narrow: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -114,12 +117,28 @@ impl Pool {
     /// A pool for holders that cannot wait. Several large tenants can use the reserve up before any has yielded.
     /// So `last_room` follows the reserve, for tenants that hold an eighth of it at most.
     pub(crate) fn with_last_room(limit: Limit, last_room: u64) -> Self {
-        Self(Arc::new(Shared { limit, last_room, state: Mutex::default() }))
+        Self(Arc::new(Shared { limit, last_room, is_narrow: AtomicBool::new(false), state: Mutex::default() }))
     }
 
-    /// Its size.
+    /// Its size now.
     pub fn limit(&self) -> Limit {
-        self.0.limit
+        let whole = self.0.limit;
+        if self.0.is_narrow.load(Ordering::Relaxed) {
+            Limit { capacity: whole.capacity / NARROW_PART, reserve: whole.reserve / NARROW_PART }
+        } else {
+            whole
+        }
+    }
+
+    /// Shrinks the pool to a quarter, or restores it. The largest tenants must yield the excess at once.
+    pub fn set_narrow(&self, is_narrow: bool) {
+        let mut state = self.lock();
+        self.0.is_narrow.store(is_narrow, Ordering::Relaxed);
+        let limit = self.limit();
+        let share = limit.equal_share(state.users);
+        let wakers = state.reclaim(limit.capacity, share);
+        drop(state);
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     /// The use of all tenants.
@@ -167,11 +186,12 @@ impl Pool {
     }
 
     fn judge(&self, standing: Standing, amount: u64) -> Verdict {
-        let Shared { limit, last_room, .. } = &*self.0;
-        let verdict = limit.judge(standing, amount);
+        let Shared { limit: whole, last_room, .. } = &*self.0;
+        let verdict = self.limit().judge(standing, amount);
+        // The last room follows the whole size, because a pool that has just shrunk is far beyond its reserve.
         let gets_last_room = verdict == Verdict::NoReserve
             && standing.used + amount <= last_room / LAST_ROOM_TENANTS
-            && standing.total + amount - limit.capacity <= limit.reserve + last_room;
+            && (standing.total + amount).saturating_sub(whole.capacity) <= whole.reserve + last_room;
         if gets_last_room { Verdict::Borrows } else { verdict }
     }
 
@@ -261,8 +281,9 @@ impl Claim {
         if amount == 0 {
             return Ok(0);
         }
-        let limit = self.pool.limit();
         let mut guard = self.pool.lock();
+        // The limit changes only under the lock.
+        let limit = self.pool.limit();
         let state = &mut *guard;
         let mut wakers = Vec::new();
         let wanted = state.total.saturating_add(amount);
