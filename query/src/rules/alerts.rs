@@ -109,7 +109,7 @@ pub(super) fn advance(
     for Found { labels, annotations, value } in found {
         let known = alerts.get(&labels).filter(|alert| alert.resolved_ms.is_none());
         let alert = match known {
-            Some(known) => ActiveAlert { annotations, value, kept_since_ms: None, is_held: false, ..known.clone() },
+            Some(known) => ActiveAlert { annotations, value, kept_since_ms: None, is_held: false, ..*known },
             None => ActiveAlert {
                 annotations,
                 value,

@@ -512,11 +512,10 @@ pub(super) fn with_labels(labels: &Labels, own: &BTreeMap<&str, &str>) -> Labels
 pub(super) fn series_of(name: &str, alerts: &Alerts, time_ms: i64) -> Vec<Sample> {
     let mut out = Vec::new();
     for (labels, alert) in alerts.iter().filter(|(_, alert)| alert.resolved_ms.is_none()) {
-        let state = alert.state().text();
-        let shown = BTreeMap::from([("__name__", "ALERTS"), ("alertname", name), ("alertstate", state)]);
-        out.push(Sample::float(with_labels(labels, &shown), time_ms, 1.0));
-        let since = BTreeMap::from([("__name__", "ALERTS_FOR_STATE"), ("alertname", name)]);
-        out.push(Sample::float(with_labels(labels, &since), time_ms, alert.active_ms.div_euclid(1000) as f64));
+        let since = labels.with("__name__", "ALERTS_FOR_STATE").with("alertname", name);
+        let shown = since.with("__name__", "ALERTS").with("alertstate", alert.state().text());
+        out.push(Sample::float(shown, time_ms, 1.0));
+        out.push(Sample::float(since, time_ms, alert.active_ms.div_euclid(1000) as f64));
     }
     out
 }
