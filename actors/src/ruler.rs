@@ -9,6 +9,7 @@ mod ended;
 mod env;
 mod key;
 mod labels;
+mod lines;
 pub mod notifier;
 mod outage;
 mod past;
@@ -23,6 +24,7 @@ mod silences;
 #[cfg(test)]
 mod simulation;
 mod states;
+mod throttle;
 mod time;
 mod times;
 
@@ -74,11 +76,12 @@ use refusals::Refusals;
 use saved::Saved;
 pub use silences::SilenceError;
 pub use states::{GroupCounts, Last, RuledGroup, Shown};
+use throttle::Throttle;
 
 /// Time for which the files of two nodes may differ, because they change one after the other.
 const FILES_PATIENCE: Duration = Duration::from_secs(60);
-/// Interval at which a node looks which groups it owns.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Interval at which a node looks which groups it owns. Each look also measures the lateness of the runtime.
+const LOOK_EVERY: Duration = throttle::TICK;
 /// Groups of a tenant that write results or states at a time. Thousands would fill the shards' queues in front of other writes.
 /// With syncs of 500 ms, this still allows 7,000 groups a minute.
 const WRITES_OF_TENANT: usize = 128;
@@ -158,6 +161,7 @@ pub(crate) struct Ruler {
     registers_pools: Mutex<BTreeMap<u32, Pool>>,
     spreader: Arc<Spreader>,
     lanes: Lanes,
+    throttle: Throttle,
     writing: Places,
     past_places: Pool,
     pub(crate) configuration: Configuration,
@@ -221,6 +225,7 @@ impl Ruler {
             registers_pools: Mutex::default(),
             spreader,
             lanes: Lanes::new(context.config.pool_threads.max(2)),
+            throttle: Throttle::new(context.config.pool_threads.max(2)),
             writing: Places::new(WRITES_OF_TENANT),
             past_places: Pool::new(past::PLACES),
             configuration: config
@@ -255,7 +260,8 @@ impl Ruler {
         let mut looks = tokio::time::interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            looks.tick().await;
+            let lateness = looks.tick().await.elapsed();
+            self.throttle.tick(lateness, self.is_shared());
             let groups = self.context.meta().rules.clone();
             let changes = (groups.changes(), self.context.meta().tenant_deletions.changes);
             let is_new = configured.has_changed().unwrap_or(false) | differing.look(&self.context.live());
@@ -282,6 +288,13 @@ impl Ruler {
             *self.strangers() = if is_long { strangers } else { Vec::new() };
             job.succeed();
         }
+    }
+
+    /// Whether several tenants use this node. The probe for outages runs as a rule of `prometheus.tenant`, but is no use.
+    fn is_shared(&self) -> bool {
+        let own = self.config.tenant.as_str();
+        let has_rules = self.wanted.load().groups.keys().any(|key| *key.tenant == *own);
+        self.context.query_slots.is_shared((!has_rules).then_some(own))
     }
 
     fn strangers(&self) -> MutexGuard<'_, Vec<String>> {

@@ -157,6 +157,18 @@ impl Slots {
         report
     }
 
+    /// Whether several tenants have had queries or rules here in the last minutes. Rules of `ignored` do not count.
+    pub fn is_shared(&self, ignored: Option<&str>) -> bool {
+        let (state, now) = self.lock();
+        state.queue.is_shared(ignored, now)
+    }
+
+    /// Whether the rules of a tenant have lately used much time in the slots.
+    pub fn has_busy_rules(&self, tenant: &Arc<str>) -> bool {
+        let (state, now) = self.lock();
+        state.queue.was_busy(&Owner { tenant: tenant.clone(), is_rules: true }, now)
+    }
+
     fn enter(
         &self,
         tenant: &Arc<str>,

@@ -203,8 +203,9 @@ impl<G: RuleEnv> Drive<G> {
         let failures = self.show_refusals(stored, &mut evaluation.state);
 
         let is_newest = self.times.after(at_ms) > began_ms;
-        // An alert that is sent as of an old time could have expired on arrival.
-        let sent_ms = if is_newest { at_ms } else { self.env.now_ms() };
+        // An alert that is sent as of an old time could have expired on arrival. The wait for a place may take minutes.
+        let is_fresh = is_newest && self.env.now_ms() - at_ms < self.lifetime_ms() / 4;
+        let sent_ms = if is_fresh { at_ms } else { self.env.now_ms() };
         let due = Due::Since { previous_ms: state.evaluated_ms, retries: self.may_retry(state) };
         let last = Last { seconds: took.as_secs_f64(), samples: evaluation.samples.len() };
         drop(evaluation.samples);
@@ -343,7 +344,13 @@ impl<G: RuleEnv> Drive<G> {
         let work = move || {
             let (placed, around) = (Instant::now(), self.surroundings());
             let group: &'a PlannedGroup = &self.group;
-            async move { (group.evaluate(state, at_ms, &around, which).await, placed.elapsed()) }.boxed()
+            async move {
+                let evaluation = group.evaluate(state, at_ms, &around, which).await;
+                let ran = placed.elapsed();
+                self.env.charge(&self.key.tenant, &evaluation, ran);
+                (evaluation, ran)
+            }
+            .boxed()
         };
         self.env.in_place(&self.key.tenant, self.ran, work)
     }

@@ -15,7 +15,7 @@ use super::notifier::Notification;
 use super::outage::Outage;
 use super::places::Place;
 use super::refusals::Refusals;
-use super::{Around, Ruler, results, share};
+use super::{Around, Ruler, results, share, throttle};
 use crate::context::registers::{ClusterRegisters, Register, RegisterChange, RegisterError};
 use crate::error::WriteError;
 
@@ -63,6 +63,9 @@ pub(super) trait RuleEnv: Send + Sync + 'static {
         usual: Duration,
         work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
     ) -> BoxFuture<'a, T>;
+
+    /// Counts the cost of an evaluation that took `ran`. Call it in its place, so that the tenant's next group sees it.
+    fn charge(&self, _tenant: &Arc<str>, _evaluation: &Evaluation, _ran: Duration) {}
 
     /// Waits for the tenant's turn to write results or a state.
     fn turn_to_write(&self, tenant: &Arc<str>) -> impl Future<Output = Option<Place<'_>>> + Send;
@@ -130,7 +133,15 @@ impl RuleEnv for Ruler {
         usual: Duration,
         work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
     ) -> BoxFuture<'a, T> {
-        Box::pin(self.lanes.run(tenant, usual, work))
+        Box::pin(self.lanes.run(tenant, usual, &self.throttle, work))
+    }
+
+    fn charge(&self, tenant: &Arc<str>, evaluation: &Evaluation, ran: Duration) {
+        if self.throttle.is_on() {
+            // Small queries are slow on a late node, too. Their time is no cost.
+            let queries_s = if self.context.query_slots.has_busy_rules(tenant) { ran.as_secs_f64() } else { 0.0 };
+            self.throttle.charge(tenant, throttle::cost_s(evaluation).max(queries_s));
+        }
     }
 
     async fn turn_to_write(&self, tenant: &Arc<str>) -> Option<Place<'_>> {

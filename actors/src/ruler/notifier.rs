@@ -12,11 +12,11 @@ mod sender;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use group::Group;
-use tokio::time::Instant;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 use trine_collect::config::{AlertingConfig, AlertmanagerConfig};
 use trine_collect::discovery::Labels;
 use trine_collect::http::HttpError;
@@ -24,14 +24,13 @@ use trine_collect::relabel::Rule;
 use trine_query::rules::status::Alertmanagers;
 use trine_store::fair::Report;
 
+use super::lines::Lines;
+
 pub(crate) use delivery::Delivery;
 pub(crate) use message::Notification;
 pub(crate) use origin::{EXPORTED_TENANT, Origin, TENANT};
 pub(crate) use queue::QueueLimits;
 pub(crate) use sender::BATCH_ALERTS_MAX;
-
-/// Pause between two looks at a crowded queue. An Alertmanager needs longer for half a queue.
-const ROOM_PAUSE: Duration = Duration::from_millis(50);
 
 /// Configuration in force.
 #[derive(Default)]
@@ -49,7 +48,10 @@ impl Current {
         for (name, value) in &self.external_labels {
             alert.labels.entry(name.clone()).or_insert_with(|| value.clone());
         }
-        alert.labels = alert.origin.relabelled(&alert.labels, &self.alert_relabel_configs)?;
+        // Without rules, relabelling only drops empty values. It would copy all labels for that.
+        if !self.alert_relabel_configs.is_empty() || alert.labels.values().any(String::is_empty) {
+            alert.labels = alert.origin.relabelled(&alert.labels, &self.alert_relabel_configs)?;
+        }
         Some(alert)
     }
 }
@@ -58,12 +60,16 @@ impl Current {
 pub(crate) struct Notifier {
     limits: QueueLimits,
     current: ArcSwap<Current>,
+    /// Signals that a queue has shrunk, that an Alertmanager has answered or failed, or that there are other Alertmanagers.
+    changed: Arc<Notify>,
+    /// Groups of rules that wait for room.
+    waiting: Lines,
 }
 
 impl Notifier {
     /// A notifier without Alertmanagers. The limits hold for the queue of each one.
     pub(crate) fn new(limits: QueueLimits) -> Self {
-        Self { limits, current: ArcSwap::default() }
+        Self { limits, current: ArcSwap::default(), changed: Arc::default(), waiting: Lines::new(1) }
     }
 
     /// Puts a configuration in force. Groups with an error are left out, and the last error is returned.
@@ -75,7 +81,7 @@ impl Notifier {
         let mut before = self.current.load().groups.clone();
         let mut group = |config: &AlertmanagerConfig| match before.iter().position(|group| group.config == *config) {
             Some(known) => Ok(before.swap_remove(known)),
-            None => Group::start(config, self.limits).map(Arc::new),
+            None => Group::start(config, self.limits, self.changed.clone()).map(Arc::new),
         };
         let usable = alerting.alertmanagers.iter().filter(|config| config.reason().is_none());
         let mut error = None;
@@ -85,6 +91,7 @@ impl Notifier {
             alert_relabel_configs: alerting.alert_relabel_configs.clone(),
             groups,
         }));
+        self.changed.notify_waiters();
         error.map_or(Ok(()), Err)
     }
 
@@ -112,9 +119,20 @@ impl Notifier {
     pub(crate) async fn room(&self, tenant: &str, deadline: Instant) {
         // A long row of batches must not keep the thread.
         tokio::task::yield_now().await;
-        while Instant::now() < deadline && self.is_crowded_by(tenant) {
-            tokio::time::sleep(ROOM_PAUSE).await;
+        if Instant::now() >= deadline || !self.is_crowded_by(tenant) {
+            return;
         }
+        let room = async {
+            let _front = self.waiting.front(tenant).await;
+            loop {
+                let changed = self.changed.notified();
+                if !self.is_crowded_by(tenant) {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        timeout_at(deadline, room).await.unwrap_or_default();
     }
 
     fn is_crowded_by(&self, tenant: &str) -> bool {

@@ -1,14 +1,17 @@
 //! Places for evaluations: a bound on the groups that a node evaluates at a time, which tenants share (ADR 0067). Slow groups
 //! have lanes of their own, so that they do not delay the quick groups of their tenant either.
-use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout_at};
 use trine_store::fair::{Claim, Limit, Pool, Report};
+
+use super::lines::Lines;
+use super::throttle::Throttle;
 
 /// Longest evaluation in each lane but the last.
 const LANE_LIMITS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
@@ -48,11 +51,12 @@ impl Lanes {
         &self,
         tenant: &Arc<str>,
         usual: Duration,
+        throttle: &Throttle,
         work: impl Fn() -> BoxFuture<'a, T>,
     ) -> T {
         let mut lane = LANE_LIMITS.iter().filter(|limit| usual > **limit).count();
         loop {
-            let mut place = self.0[lane].take(tenant).await;
+            let mut place = self.0[lane].take_under(tenant, Some(throttle)).await;
             let began = Instant::now();
             let mut working = work();
             loop {
@@ -71,10 +75,8 @@ impl Lanes {
 /// The places of one lane. A large tenant yields by not getting its place again.
 pub(super) struct Places {
     pool: Pool,
-    of_tenant: usize,
-    /// Places of each tenant that has one or waits for one.
-    tenants: Mutex<HashMap<Arc<str>, Weak<Semaphore>>>,
-    /// Groups that the pool has refused, oldest first. Each tenant has at most `of_tenant` here, so tenants take turns.
+    tenants: Lines,
+    /// Groups that the pool has refused, oldest first. Each tenant has only the front of its line here, so tenants take turns.
     waiting: Mutex<VecDeque<Waiter>>,
 }
 
@@ -109,14 +111,21 @@ impl Places {
     pub(super) fn new(of_tenant: usize) -> Self {
         let capacity = (of_tenant * FULL_TENANTS) as u64;
         let pool = Pool::new(Limit { capacity, reserve: capacity });
-        Self { pool, of_tenant, tenants: Mutex::default(), waiting: Mutex::default() }
+        Self { pool, tenants: Lines::new(of_tenant), waiting: Mutex::default() }
     }
 
     /// Waits for a place. Safe to cancel.
     pub(super) async fn take(&self, tenant: &Arc<str>) -> Place<'_> {
+        self.take_under(tenant, None).await
+    }
+
+    async fn take_under(&self, tenant: &Arc<str>, throttle: Option<&Throttle>) -> Place<'_> {
         let began = Instant::now();
-        // The tenant's own place comes first, so that no group waits with a shared one. No semaphore is ever closed.
-        let of_tenant = self.tenant(tenant).acquire_owned().await.ok();
+        // The tenant's own place comes first, so that no group waits with a shared one.
+        let of_tenant = self.tenants.front(tenant).await;
+        if let Some(throttle) = throttle {
+            throttle.admit(tenant).await;
+        }
         let place = Place { places: self, claim: Arc::new(self.pool.claim(tenant)), _of_tenant: of_tenant };
         if let Some(admission) = self.enter(&place.claim) {
             admission.await.unwrap_or_default();
@@ -141,17 +150,6 @@ impl Places {
     fn waiting(&self) -> MutexGuard<'_, VecDeque<Waiter>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    fn tenant(&self, tenant: &Arc<str>) -> Arc<Semaphore> {
-        let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = tenants.get(tenant).and_then(Weak::upgrade) {
-            return known;
-        }
-        tenants.retain(|_, places| places.strong_count() > 0);
-        let places = Arc::new(Semaphore::new(self.of_tenant));
-        tenants.insert(tenant.clone(), Arc::downgrade(&places));
-        places
-    }
 }
 
 #[cfg(test)]
@@ -165,7 +163,7 @@ mod tests {
         let (lanes, tenant, began) = (&Lanes::new(2), &Arc::from("a"), Instant::now());
         let run = |(usual_s, takes_s)| async move {
             let work = || tokio::time::sleep(Duration::from_secs(takes_s)).boxed();
-            lanes.run(tenant, Duration::from_secs(usual_s), work).await;
+            lanes.run(tenant, Duration::from_secs(usual_s), &Throttle::new(2), work).await;
             began.elapsed().as_secs()
         };
         join_all(groups.iter().copied().map(run)).await
@@ -207,8 +205,20 @@ mod tests {
         assert!(other.is_some());
         drop(held);
         assert!(places.take(&a).now_or_never().is_some());
-        drop(other);
-        drop(places.take(&b).await);
-        assert_eq!(places.tenants.lock().unwrap().len(), 1, "tenants without groups are forgotten");
+    }
+
+    #[tokio::test]
+    async fn a_throttled_group_holds_no_shared_place_and_begins_once_the_node_recovers() {
+        let (places, throttle) = (Places::new(2), Throttle::new(2));
+        let [busy, small]: [Arc<str>; 2] = ["busy".into(), "small".into()];
+        (0..50).for_each(|_| throttle.tick(Duration::from_secs(1), true));
+        throttle.charge(&busy, 100.0);
+        let mut waiting = places.take_under(&busy, Some(&throttle)).boxed();
+        assert!((&mut waiting).now_or_never().is_none());
+        assert_eq!(places.pool.total(), 0);
+        assert!(places.take_under(&small, Some(&throttle)).now_or_never().is_some());
+        (0..50).for_each(|_| throttle.tick(Duration::ZERO, true));
+        assert!(!throttle.is_on());
+        assert!(waiting.now_or_never().is_some());
     }
 }

@@ -25,6 +25,8 @@ const IDLE_MAX: usize = 4096;
 const BUSY_SECONDS: f64 = 0.7;
 /// Under the brake, a tenant's new jobs pass its long ones for so long.
 const PASSED_MAX: Duration = Duration::from_secs(2);
+/// A tenant counts as present for so long after its last turn. That outlasts a wait of its rules for CPU.
+const PRESENT: Duration = Duration::from_secs(150);
 const WAITING_PER_CORE: u64 = 64;
 /// Seats of each kind for tenants below an equal share.
 const SEATS_RESERVED: u64 = 32;
@@ -276,6 +278,20 @@ impl<T> Queue<T> {
     /// Whether several tenants are busy. One alone is never braked.
     pub(super) fn has_busy_tenants(&self, now: Duration) -> bool {
         self.groups.len() > 1 && self.groups.iter().filter(|group| group.is_busy(now)).nth(1).is_some()
+    }
+
+    /// Whether several tenants are present.
+    pub(super) fn is_shared(&self, ignored: Option<&str>, now: Duration) -> bool {
+        let idle = self.idle.iter().filter(|(_, recent)| now < recent.since + PRESENT).map(|(owner, _)| owner);
+        let all = self.groups.iter().map(|group| &group.owner).chain(idle);
+        let mut owners = all.filter(|owner| !owner.is_rules || ignored != Some(&*owner.tenant));
+        owners.next().is_some_and(|first| owners.any(|other| other.tenant != first.tenant))
+    }
+
+    /// Whether an owner has much recent time, with or without a job now.
+    pub(super) fn was_busy(&self, owner: &Owner, now: Duration) -> bool {
+        let active = self.groups.iter().find(|group| group.owner == *owner).map(|group| &group.recent);
+        active.or_else(|| self.idle.get(owner)).is_some_and(|recent| recent.seconds_at(now) > BUSY_SECONDS)
     }
 
     /// Under the brake, all busy tenants share half of the cores, and rest between turns.

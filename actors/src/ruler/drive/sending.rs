@@ -52,7 +52,7 @@ pub(super) struct Accepted(Arc<Mutex<Vec<Sent>>>);
 
 impl<G: RuleEnv> Drive<G> {
     /// Time after which an Alertmanager ends an alert that it does not hear of.
-    fn lifetime_ms(&self) -> i64 {
+    pub(super) fn lifetime_ms(&self) -> i64 {
         INTERVALS_UNTIL_END * RESEND_MS.max(self.times.interval_ms())
     }
 
@@ -77,6 +77,7 @@ impl<G: RuleEnv> Drive<G> {
         let items = state.items();
         let mut batch = Vec::new();
         for (position, (rule, of_rule)) in self.group.group.rules.iter().zip(&state.rules).enumerate() {
+            let mut link: Option<String> = None;
             let pieces = of_rule.pieces();
             for piece in 0..pieces {
                 let alerts = in_bulk(if pieces > 1 { items } else { 0 }, || of_rule.piece(piece));
@@ -90,7 +91,9 @@ impl<G: RuleEnv> Drive<G> {
                         annotations: alert.annotations.clone(),
                         starts_at_ms: alert.fired_ms.unwrap_or(alert.active_ms),
                         ends_at_ms: alert.resolved_ms.unwrap_or(time_ms + self.lifetime_ms()),
-                        generator_url: self.around.link(&self.key.tenant, self.group.language, &rule.expr),
+                        generator_url: link
+                            .get_or_insert_with(|| self.around.link(&self.key.tenant, self.group.language, &rule.expr))
+                            .clone(),
                         time_ms: state.evaluated_ms,
                     };
                     // A repeat has nothing to note.
@@ -99,7 +102,7 @@ impl<G: RuleEnv> Drive<G> {
                     batch.push((sent, notification));
                     if batch.len() == BATCH_ALERTS_MAX {
                         self.env.room_to_send(&self.key.tenant, deadline).await;
-                        in_bulk(items, || self.send_batch(std::mem::take(&mut batch)));
+                        self.send_batch(std::mem::take(&mut batch));
                     }
                 }
             }

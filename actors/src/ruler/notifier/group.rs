@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::Uri;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::warn;
@@ -49,12 +49,17 @@ pub(super) struct Group {
 
 impl Group {
     /// Begins to discover the members. Static ones are there at once.
-    pub(super) fn start(config: &AlertmanagerConfig, limits: QueueLimits) -> Result<Self, HttpError> {
+    pub(super) fn start(
+        config: &AlertmanagerConfig,
+        limits: QueueLimits,
+        changed: Arc<Notify>,
+    ) -> Result<Self, HttpError> {
         let client = Arc::new(HttpClient::new(&config.http)?);
         let members = Arc::new(ArcSwap::default());
         let discoverer = Discoverer::start(&config.discovery);
         let mut found = discoverer.found();
-        let update = Update { config: config.clone(), limits, client: client.clone(), members: members.clone() };
+        let update =
+            Update { config: config.clone(), limits, client: client.clone(), members: members.clone(), changed };
         update.run(&found.borrow_and_update());
         let mut task = JoinSet::new();
         task.spawn(async move {
@@ -126,6 +131,7 @@ struct Update {
     limits: QueueLimits,
     client: Arc<HttpClient>,
     members: Arc<ArcSwap<Members>>,
+    changed: Arc<Notify>,
 }
 
 impl Update {
@@ -146,12 +152,13 @@ impl Update {
             };
             let start = || {
                 let timeout = Duration::from_millis(self.config.timeout.0);
-                Arc::new(Sender::start(uri, self.client.clone(), timeout, self.limits))
+                Arc::new(Sender::start(uri, self.client.clone(), timeout, self.limits, self.changed.clone()))
             };
             let known = before.active.get(&url).cloned();
             members.active.entry(url).or_insert_with(|| known.unwrap_or_else(start));
         }
         self.members.store(Arc::new(members));
+        self.changed.notify_waiters();
     }
 
     /// Labels of a target after relabelling, or those before it and `false` if relabelling drops the target.

@@ -81,9 +81,11 @@ impl Mailbox {
         self.filled.notify_one();
     }
 
-    async fn next_batch(&self) -> Vec<Waiting> {
+    async fn next_batch(&self, changed: &Notify) -> Vec<Waiting> {
         loop {
             let batch = self.queue().take(Instant::now(), BATCH_ALERTS_MAX, BATCH_BYTES_MAX);
+            // An empty batch may have made room, too, because alerts expire.
+            changed.notify_waiters();
             if !batch.is_empty() {
                 return batch;
             }
@@ -99,7 +101,13 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    pub(super) fn start(url: Uri, client: Arc<HttpClient>, timeout: Duration, limits: QueueLimits) -> Self {
+    pub(super) fn start(
+        url: Uri,
+        client: Arc<HttpClient>,
+        timeout: Duration,
+        limits: QueueLimits,
+        changed: Arc<Notify>,
+    ) -> Self {
         let mailbox = Arc::new(Mailbox {
             queue: Mutex::new(Queue::new(limits)),
             filled: Notify::new(),
@@ -107,7 +115,7 @@ impl Sender {
             counts: Counts::default(),
         });
         let mut task = JoinSet::new();
-        let post = Post { url, client, timeout, mailbox: mailbox.clone() };
+        let post = Post { url, client, timeout, mailbox: mailbox.clone(), changed };
         task.spawn(async move {
             while !PANICS.contain(post.run()).await {
                 tokio::time::sleep(PAUSE_MAX).await;
@@ -123,17 +131,20 @@ struct Post {
     client: Arc<HttpClient>,
     timeout: Duration,
     mailbox: Arc<Mailbox>,
+    /// Wakes the groups that wait for room.
+    changed: Arc<Notify>,
 }
 
 impl Post {
     async fn run(&self) {
         let mut pause = PAUSE_MIN;
         loop {
-            let batch = self.mailbox.next_batch().await;
+            let batch = self.mailbox.next_batch(&self.changed).await;
             let sent = self.send(batch).await;
             // One tenant's bad alerts must not make the pauses of all tenants grow.
             let is_failing = sent.as_ref().is_err_and(|(error, _)| !error.blames_content());
             self.mailbox.is_failing.store(is_failing, Relaxed);
+            self.changed.notify_waiters();
             if !is_failing {
                 pause = PAUSE_MIN;
             }
@@ -141,6 +152,7 @@ impl Post {
                 let (alertmanager, alerts) = (&self.url, failed.len());
                 warn!(%alertmanager, alerts, error = chain(&error), "alerts were not accepted and are tried again");
                 self.mailbox.push(failed);
+                // Only another request can tell that the Alertmanager works again.
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }

@@ -137,6 +137,22 @@ fn late_requests_brake_only_the_searches_of_several_busy_tenants() {
 }
 
 #[test]
+fn a_tenant_counts_for_a_while_after_its_last_job() {
+    let mut node = Node::with(&[("a", 1), ("a!", 1)]);
+    assert!(!node.queue.is_shared(None, node.now));
+    let id = node.enter("b!");
+    assert!(!node.queue.is_shared(Some("b"), node.now));
+    node.now += Duration::from_secs(1);
+    node.queue.leave(id, node.now);
+    let owner = Owner { tenant: "b".into(), is_rules: true };
+    let seen = |now| (node.queue.is_shared(None, now), node.queue.was_busy(&owner, now));
+    assert_eq!(
+        [node.now, node.now + HALF_LIFE, node.now + PRESENT].map(seen),
+        [(true, true), (true, false), (false, false)]
+    );
+}
+
+#[test]
 fn a_full_queue_refuses_its_largest_tenant() {
     let mut node = Node::with(&[("a", 3), ("b", 1 + 28), ("a", 99)]);
     let last = node.enter("a");
