@@ -76,6 +76,15 @@ impl Merges {
         }
     }
 
+    /// Estimates the memory of a merge. The merge itself reports a broken pool.
+    async fn estimate(&self, job: Arc<CompactJob>, dir: PathBuf) -> u64 {
+        let bytes = job.memory_bytes();
+        if !job.may_have_large_trace() {
+            return bytes;
+        }
+        bytes.saturating_add(self.pool.run(move || job.large_trace_bytes(&dir)).await.unwrap_or(0))
+    }
+
     /// Waits for the memory of a merge. A merge that needs more than there is runs alone.
     async fn room(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
         let mib = bytes.div_ceil(1 << 20).min(u64::from(self.memory_mib));
@@ -227,7 +236,9 @@ impl ShardActor {
         let work = async move {
             let mut fetched = leader_blocks.fetch(wanted, &files).await;
             let held = files.acquire_owned().await;
-            let room = merges.room(job.memory_bytes()).await;
+            let job = Arc::new(job);
+            let memory_bytes = merges.estimate(job.clone(), dir.clone()).await;
+            let room = merges.room(memory_bytes).await;
             let mut pace = merges.pace(cancelled);
             let done = merges.pool.run(move || {
                 let _held = (held, room);

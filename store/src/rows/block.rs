@@ -31,6 +31,7 @@ use super::error::{Error, Result, decoding};
 use super::format::{HEADER_BYTES, TRAILER_BYTES, Version};
 use super::piece::Source;
 use super::region::{Codec, Region};
+use super::spans::split_rows_max;
 use crate::block_cache::BlockCache;
 use crate::codec::Reader;
 use crate::index::{MatchOp, Matcher};
@@ -196,6 +197,15 @@ impl Block {
             ranges.push(entry.at..first_table.range(entry.at).start);
         }
         Ok(ranges)
+    }
+
+    /// Estimates the spans of the largest trace in a block of spans, from its index. It is 0 if no trace exceeds a granule.
+    pub(crate) fn largest_trace_rows(self: &Arc<Self>) -> Result<u64> {
+        let mut rows = 0_u64;
+        for at in 0..self.footer.sections.len() {
+            rows = rows.max(split_rows_max(Section::uncached(self, at))?);
+        }
+        Ok(rows)
     }
 
     /// Whether this is a place holder.

@@ -26,7 +26,7 @@ pub use chunk::SpanChunk;
 pub use chunks::{Joiner, SpanChunks};
 pub(crate) use derived::{add_derived, decode_derived};
 pub use events::EventColumns;
-pub(crate) use index::{IndexEntry, encode_pages, pieces_with};
+pub(crate) use index::{IndexEntry, encode_pages, pieces_with, split_rows_max};
 pub use pieces::{TracePieces, joined_spans_max};
 pub use scan::TraceScan;
 pub(crate) use source::{PIECES_AHEAD, SpanSource};

@@ -251,6 +251,23 @@ impl CompactJob {
         self.inputs.iter().map(of_input).fold(fixed_bytes, u64::saturating_add)
     }
 
+    /// Whether the inputs have so many spans that [`Self::large_trace_bytes`] is worth its reads.
+    pub fn may_have_large_trace(&self) -> bool {
+        const SPANS_MIN: u64 = 1 << 16;
+        let spans: u64 = self.inputs.iter().map(|input| input.facts).sum();
+        self.compaction.request.signal == Signal::Traces && self.compaction.loss.is_none() && spans >= SPANS_MIN
+    }
+
+    /// Estimates the further memory for the largest trace, which may go on in every input. Reads their indexes.
+    /// An unreadable input counts as empty, because the merge meets the same error and reports it.
+    pub fn large_trace_bytes(&self, dir: &Path) -> u64 {
+        /// The ids and time of a span, and its places in the lists that sort a trace.
+        const JOINED_SPAN_BYTES: u64 = 100;
+        let Ok(blocks) = self.open_inputs(dir) else { return 0 };
+        let spans: u64 = blocks.traces.iter().map(|block| block.largest_trace_rows().unwrap_or(0)).sum();
+        spans.saturating_mul(JOINED_SPAN_BYTES)
+    }
+
     /// Merges the inputs into a file beside the blocks, durably. Streams: the memory does not grow with the inputs' samples.
     /// `progress` is told of bytes that were read; an error of it ends the work.
     pub fn run(&self, dir: &Path, progress: &mut dyn FnMut(u64) -> io::Result<()>) -> Result<Compacted, FileError> {

@@ -71,6 +71,21 @@ pub(super) fn has_any(section: &Section, keys: &[u64], reading: &Arc<Reading>) -
     Ok(false)
 }
 
+/// The most rows of the granules that one trace of a section is split over. A merge holds these granules open at once.
+pub(crate) fn split_rows_max(section: Section) -> Result<u64> {
+    let source = SpanSource::stored(section)?;
+    let reading = Arc::<Reading>::default();
+    let mut rows_max = 0_u64;
+    TraceIndex::new(&source, &reading)?.for_each(0..=KEY_MAX, |entries| {
+        if entries.len() > 1 {
+            let rows: u64 = entries.iter().map(|entry| u64::from(source.outlines[entry.piece() as usize].rows)).sum();
+            rows_max = rows_max.max(rows);
+        }
+        Ok(())
+    })?;
+    Ok(rows_max)
+}
+
 fn page_of(pages: &TracePages, key: u64) -> usize {
     pages.partition_point(|(first_key, _)| *first_key <= key).saturating_sub(1)
 }

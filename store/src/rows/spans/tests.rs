@@ -104,7 +104,9 @@ fn a_merge_holds_few_attributes_of_a_large_trace() {
         part.row(stream, n, b"", attrs.into_iter());
     }
     let memory = QueryMemory::new(1 << 30, 1 << 30).account();
-    let mut scan = sealed(part).scan(&RowScan { memory: memory.clone(), ..RowScan::new("t", 2, 999) }).unwrap();
+    let large = sealed(part);
+    assert_eq!([&large, &view()].map(|view| view.blocks[0].largest_trace_rows().unwrap()), [SPANS as u64, 0]);
+    let mut scan = large.scan(&RowScan { memory: memory.clone(), ..RowScan::new("t", 2, 999) }).unwrap();
     let mut times = Vec::new();
     while let Some(batch) = scan.next_batch().unwrap() {
         for row in batch.rows() {
