@@ -10,6 +10,7 @@ pub mod engine;
 mod eval;
 pub mod filter;
 pub(crate) mod filters;
+mod folded;
 pub(crate) mod fragment;
 mod keeping;
 mod large;

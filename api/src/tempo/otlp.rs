@@ -49,15 +49,16 @@ fn count(value: Option<&Value>) -> u32 {
 }
 
 /// The spans of one resource by scope. No list is empty.
-pub(super) type Scopes<'a> = Vec<Vec<&'a SpanRow>>;
+pub(super) type Scopes = Vec<Vec<SpanRow>>;
 
 /// Spans grouped by resource and scope, each group where its first span is.
-pub(super) fn by_resource(spans: &[SpanRow]) -> Vec<Scopes<'_>> {
-    let mut groups: Vec<Scopes<'_>> = Vec::new();
+pub(super) fn by_resource(spans: Vec<SpanRow>) -> Vec<Scopes> {
+    let mut groups: Vec<Scopes> = Vec::new();
     let mut resources: HashMap<Attrs, usize> = HashMap::new();
     let mut places: HashMap<&Attrs, (usize, usize)> = HashMap::new();
-    for span in spans {
-        let (resource, scope) = *places.entry(&span.stream.key).or_insert_with(|| {
+    let mut order = Vec::with_capacity(spans.len());
+    for span in &spans {
+        let place = *places.entry(&span.stream.key).or_insert_with(|| {
             let mut key = AttrsBuilder::default();
             for attr in span.stream.attrs.iter().filter(|attr| is_resource(attr)) {
                 key.push(attr.scope, &attr.key, &attr.value);
@@ -67,6 +68,10 @@ pub(super) fn by_resource(spans: &[SpanRow]) -> Vec<Scopes<'_>> {
             groups[resource].push(Vec::new());
             (resource, groups[resource].len() - 1)
         });
+        order.push(place);
+    }
+    drop(places);
+    for (span, (resource, scope)) in spans.into_iter().zip(order) {
         groups[resource][scope].push(span);
     }
     groups

@@ -59,9 +59,23 @@ pub(super) async fn render(
     held: Option<Arc<Charge>>,
     write: impl FnOnce() -> trine_query::Result<Vec<u8>> + Send + 'static,
 ) -> Outcome {
-    let is_small = held.as_deref().map_or(0, Charge::bytes) <= INLINE_BYTES_MAX;
-    let job = move || -> trine_query::Result<Vec<u8>> {
+    let weight_bytes = held.as_deref().map_or(0, Charge::bytes);
+    let write = move || {
         let _held = held;
+        write()
+    };
+    render_weighed(ctx, accept, weight_bytes, write).await
+}
+
+/// The same for a `write` that also owns the charge of its answer.
+pub(super) async fn render_weighed(
+    ctx: &QueryContext,
+    accept: Accept,
+    weight_bytes: u64,
+    write: impl FnOnce() -> trine_query::Result<Vec<u8>> + Send + 'static,
+) -> Outcome {
+    let is_small = weight_bytes <= INLINE_BYTES_MAX;
+    let job = move || -> trine_query::Result<Vec<u8>> {
         let mut body = write()?;
         body.shrink_to_fit();
         Ok(body)

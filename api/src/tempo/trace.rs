@@ -11,7 +11,7 @@ use trine_store::model::{Attr, Scope, Value};
 use super::accept::{Accept, accept_of};
 use super::json::Message;
 use super::params;
-use super::search::render;
+use super::search::render_weighed;
 use super::spans::{SpanWriter, enclose};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
@@ -100,13 +100,13 @@ pub(super) async fn v1(call: Call) -> Outcome {
         answer.spans[root].attrs.push(mark);
     }
     let completeness = std::mem::take(&mut answer.completeness);
-    let (accept, mut writer) = (accept_of(&call.headers), SpanWriter::new(&ctx));
-    let reply = render(&ctx, accept, answer.held.take(), move || match accept {
-        Accept::Protobuf => writer.protobuf(&answer.spans),
+    let (accept, mut writer) = (accept_of(&call.headers), SpanWriter::new(&ctx, answer.held.take()));
+    let reply = render_weighed(&ctx, accept, writer.unwritten_bytes(), move || match accept {
+        Accept::Protobuf => writer.protobuf(answer.spans),
         Accept::Json => {
             let mut out = String::new();
             let mut m = Message::open(&mut out);
-            writer.json(&mut m, "batches", &answer.spans)?;
+            writer.json(&mut m, "batches", answer.spans)?;
             m.close();
             Ok(out.into_bytes())
         }
@@ -132,16 +132,16 @@ pub(super) async fn v2(call: Call) -> Outcome {
         reasons.extend(filtered.is_partial.then(|| FILTERED.to_owned()));
     }
     let completeness = std::mem::take(&mut answer.completeness);
-    let (accept, writer) = (accept_of(&call.headers), SpanWriter::new(&ctx));
-    let reply = render(&ctx, accept, answer.held.take(), move || match accept {
-        Accept::Protobuf => protobuf_v2(writer, &answer, reasons.join("; ")),
-        Accept::Json => json_v2(writer, &answer, &reasons.join("; ")),
+    let (accept, writer) = (accept_of(&call.headers), SpanWriter::new(&ctx, answer.held.take()));
+    let reply = render_weighed(&ctx, accept, writer.unwritten_bytes(), move || match accept {
+        Accept::Protobuf => protobuf_v2(writer, answer, reasons.join("; ")),
+        Accept::Json => json_v2(writer, answer, &reasons.join("; ")),
     });
     Ok(reply::complete(reply.await?, &completeness))
 }
 
-fn protobuf_v2(mut writer: SpanWriter, answer: &TraceAnswer, message: String) -> trine_query::Result<Vec<u8>> {
-    let mut out = writer.protobuf(&answer.spans)?;
+fn protobuf_v2(mut writer: SpanWriter, answer: TraceAnswer, message: String) -> trine_query::Result<Vec<u8>> {
+    let mut out = writer.protobuf(answer.spans)?;
     enclose(&mut out, 0, 1);
     let rest = TraceByIdResponse {
         metrics: Some(TraceByIdMetrics { inspected_bytes: answer.metrics.inspected_bytes }),
@@ -152,11 +152,11 @@ fn protobuf_v2(mut writer: SpanWriter, answer: &TraceAnswer, message: String) ->
     Ok(out)
 }
 
-fn json_v2(mut writer: SpanWriter, answer: &TraceAnswer, message: &str) -> trine_query::Result<Vec<u8>> {
+fn json_v2(mut writer: SpanWriter, answer: TraceAnswer, message: &str) -> trine_query::Result<Vec<u8>> {
     let mut out = String::new();
     let mut m = Message::open(&mut out);
     let mut trace = Message::open(m.field("trace"));
-    writer.json(&mut trace, "resourceSpans", &answer.spans)?;
+    writer.json(&mut trace, "resourceSpans", answer.spans)?;
     trace.close();
     let mut metrics = Message::open(m.field("metrics"));
     metrics.long("inspectedBytes", answer.metrics.inspected_bytes);
@@ -179,13 +179,13 @@ mod tests {
 
     #[test]
     fn nothing_found_is_present_but_empty() {
-        let writer = || SpanWriter::new(&QueryContext::new("t".into(), Instant::now(), Account::unbounded()));
+        let writer = || SpanWriter::new(&QueryContext::new("t".into(), Instant::now(), Account::unbounded()), None);
         let mut answer = TraceAnswer::default();
-        assert_eq!(json_v2(writer(), &answer, "").unwrap(), br#"{"trace":{},"metrics":{}}"#);
-        assert_eq!(protobuf_v2(writer(), &answer, String::new()).unwrap(), [0x0a, 0, 0x12, 0]);
+        assert_eq!(json_v2(writer(), answer.clone(), "").unwrap(), br#"{"trace":{},"metrics":{}}"#);
+        assert_eq!(protobuf_v2(writer(), answer.clone(), String::new()).unwrap(), [0x0a, 0, 0x12, 0]);
         answer.metrics.inspected_bytes = 7;
         assert_eq!(
-            json_v2(writer(), &answer, "m").unwrap(),
+            json_v2(writer(), answer, "m").unwrap(),
             br#"{"trace":{},"metrics":{"inspectedBytes":"7"},"status":"PARTIAL","message":"m"}"#
         );
     }

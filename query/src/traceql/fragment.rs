@@ -217,6 +217,9 @@ pub(crate) struct LargeOptions {
     /// The slice of the trace that a lookup wants, or 0. See [`Self::wants`].
     #[prost(uint32, tag = "3")]
     pub(crate) slice: u32,
+    /// Whether the asking node keeps the spans of a lookup encoded, so that large ones weigh less.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_folded: bool,
 }
 
 #[derive(Message)]
@@ -400,8 +403,8 @@ mod tests {
 
     #[test]
     fn the_fields_for_large_traces_have_their_format() {
-        let fixture: &[u8] = b"\x08\x01\x12\x01\x07\xba\x06\x08\x08\x09\x12\x02{}\x18\x05";
-        let options = Some(LargeOptions { lookup_bytes: 9, slice: 5, filter: "{}".to_owned() });
+        let fixture: &[u8] = b"\x08\x01\x12\x01\x07\xba\x06\x0a\x08\x09\x12\x02{}\x18\x05\x20\x01";
+        let options = Some(LargeOptions { lookup_bytes: 9, slice: 5, is_folded: true, filter: "{}".to_owned() });
         assert_eq!(LargeOptions::read(fixture).unwrap(), options);
         assert_eq!(encode_request(Request::read(fixture).unwrap(), options), fixture);
         let size = SizeMessage { id: vec![7], spans: 3, first_ns: 1, last_ns: 2, is_skipped: true };

@@ -12,10 +12,11 @@ use crate::memory::{Account, Charge};
 use crate::scatter::{QueryContext, Scatter};
 use crate::stop::{Stop, off_thread};
 use crate::traceql::eval::lookup::hex;
+use crate::traceql::folded::weigh;
 use crate::traceql::fragment::{Ask, Frame, LargeOptions};
 use crate::traceql::large::Seen;
 use crate::traceql::model::{SpanRow, SpanStream, TraceAnswer, TraceSize};
-use crate::traceql::source::{lookup_bytes, lookup_bytes_max, row_bytes, stream_bytes, too_large};
+use crate::traceql::source::{lookup_bytes_max, row_bytes, stream_bytes, too_large};
 use crate::traceql::trace::deduplicated;
 use crate::traceql::wire;
 use crate::traceql::zipkin::untangle;
@@ -33,13 +34,19 @@ pub async fn trace_by_id(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, id: [u8
 }
 
 /// The same with room for their text. A part prefers the spans of a filter `{ … }`. The caller applies the filter.
+/// Without a filter, each span needs [`SpanRow::unfolded`], and the caller must release the spans while their text grows.
 pub async fn trace_with_filter(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
     id: [u8; 16],
     filter: &str,
 ) -> Result<TraceAnswer> {
-    let options = LargeOptions { lookup_bytes: lookup_bytes_max(&ctx.memory), filter: filter.to_owned(), slice: 0 };
+    let options = LargeOptions {
+        lookup_bytes: lookup_bytes_max(&ctx.memory),
+        filter: filter.to_owned(),
+        slice: 0,
+        is_folded: filter.is_empty(),
+    };
     look_up(scatter, ctx, id, options).await
 }
 
@@ -52,7 +59,7 @@ pub async fn trace_slice(
     slice: NonZeroU32,
 ) -> Result<TraceAnswer> {
     let options =
-        LargeOptions { lookup_bytes: lookup_bytes_max(&ctx.memory), filter: String::new(), slice: slice.get() };
+        LargeOptions { lookup_bytes: lookup_bytes_max(&ctx.memory), slice: slice.get(), ..LargeOptions::default() };
     let answer = look_up(scatter, ctx, id, options).await?;
     if answer.part.is_some() { Err(too_large(&ctx.memory)) } else { Ok(answer) }
 }
@@ -123,17 +130,21 @@ fn merge(frames: Vec<(Frame, Charge)>, options: &LargeOptions, memory: &Account,
     let mut seen = Seen::new(memory);
     let mut room = options.lookup_bytes;
     let mut has_root = false;
+    // Folding costs a second decoding, which small traces need not pay.
+    let folds = options.is_folded && frames.iter().map(|(_, held)| held.bytes()).sum::<u64>() > memory.bytes_max() / 32;
     for (frame, _held) in frames {
         stop.check()?;
+        let spans = wire::spans(&frame)?;
         // A node before level 4 sends all slices.
-        for mut span in wire::spans(&frame)?.into_iter().filter(|span| options.wants(span.span_id())) {
+        for (mut span, message) in spans.into_iter().zip(frame.spans).filter(|(span, _)| options.wants(span.span_id()))
+        {
             // A kept copy takes no room. A repeat with another start stays, because the earliest one counts.
             if !seen.is_new(span.span_id(), span.time_ns ^ (span.kind() << 56))? {
                 continue;
             }
             let known = streams.get(&span.stream.key).cloned();
             let of_stream = if known.is_some() { 0 } else { stream_bytes(span.stream.key.as_bytes()) };
-            let bytes = lookup_bytes(&span) + of_stream;
+            let bytes = weigh(&span, options) + of_stream;
             let is_first_root = !has_root && span.parent_span_id().is_empty();
             if bytes > room && !is_first_root {
                 merged.left_out += 1;
@@ -141,6 +152,9 @@ fn merge(frames: Vec<(Frame, Charge)>, options: &LargeOptions, memory: &Account,
             }
             has_root |= is_first_root;
             room = room.saturating_sub(bytes);
+            if folds {
+                span.fold(message.attrs);
+            }
             merged.held.add(row_bytes(&span) + of_stream)?;
             match known {
                 Some(known) => span.stream = known,

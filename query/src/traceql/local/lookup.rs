@@ -9,16 +9,16 @@ use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::memory::Charge;
 use crate::traceql::eval::Plan;
+use crate::traceql::folded::weigh;
 use crate::traceql::fragment::LargeOptions;
 use crate::traceql::large::{LargeTrace, Seen, bytes_in};
 use crate::traceql::parser::parse;
-use crate::traceql::source::{Columns, SpanReader, lookup_bytes, lookup_bytes_max, stream_bytes, too_large};
+use crate::traceql::source::{Columns, SpanReader, lookup_bytes_max, stream_bytes, too_large};
 use crate::traceql::wire::{EncodedSpan, encode_metrics};
 
 pub(super) fn trace(id: TraceId, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
     let limits = frames.limits;
-    let options =
-        frames.options.clone().unwrap_or(LargeOptions { lookup_bytes: u64::MAX, filter: String::new(), slice: 0 });
+    let options = frames.options.clone().unwrap_or(LargeOptions { lookup_bytes: u64::MAX, ..LargeOptions::default() });
     let bytes_max = options.lookup_bytes.min(lookup_bytes_max(&limits.memory));
     let mut reader = SpanReader::new(&limits.memory);
     for view in shards.traces() {
@@ -70,7 +70,7 @@ fn whole(
                 continue;
             }
             let of_stream = if streams.insert(row.stream().hash()) { stream_bytes(row.stream().key()) } else { 0 };
-            bytes += lookup_bytes(&span) + of_stream;
+            bytes += weigh(&span, options) + of_stream;
             if bytes > options.lookup_bytes || held.bytes() > limits.memory.bytes_max() / 2 {
                 return Ok(None);
             }

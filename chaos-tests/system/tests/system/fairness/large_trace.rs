@@ -1,7 +1,9 @@
 //! A trace that exceeds the memory of a query fails no search, opens as a marked part, and can be exported and deleted.
 use std::process::Command;
 
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
+use opentelemetry_proto::tonic::trace::v1::span::Event;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use prost::Message;
 use serde_json::{Value, json};
 use tonic_prost::ProstCodec;
@@ -24,8 +26,13 @@ async fn push(node: &Cluster, trace: u128, count: u64) {
         end_time_unix_nano: start_ns + n + 1000,
         ..Span::default()
     };
-    for first in (1..=count).step_by(1000) {
-        let scope_spans = vec![ScopeSpans { spans: (first..first + 1000).map(span).collect(), ..Default::default() }];
+    let spans: Vec<Span> = (1..=count).map(span).collect();
+    send(node, &spans, 1000).await;
+}
+
+async fn send(node: &Cluster, spans: &[Span], at_once: usize) {
+    for spans in spans.chunks(at_once) {
+        let scope_spans = vec![ScopeSpans { spans: spans.to_vec(), ..Default::default() }];
         let body = TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..Default::default() }] };
         let headers = [("content-type", "application/x-protobuf")];
         node.http.post("/v1/traces", &headers, body.encode_to_vec()).await.success().unwrap();
@@ -80,6 +87,50 @@ async fn a_large_trace_is_searched_opened_in_part_and_deleted() {
         assert_eq!(receipt["amount"]["spans"], LARGE, "{body}: {receipt}");
     }
     assert_eq!(http.get("/api/traces/7", &[]).await.status, 404);
+}
+
+/// The chain stands for 20,000 spans at a budget of 1 GiB.
+#[tokio::test]
+async fn a_chain_of_spans_with_a_kilobyte_each_opens_whole() {
+    let node = Cluster::one(&["cluster.shards=1", "node.memory_bytes=134217728"]).await;
+    let start_ns = (now_ms() as u64 - 120_000) * 1_000_000;
+    let pair = |key: u64, n: u64| KeyValue {
+        key: format!("app.field.{key:02}"),
+        value: Some(AnyValue { value: Some(any_value::Value::StringValue(format!("{n:024}"))) }),
+        ..KeyValue::default()
+    };
+    let event = |n: u64| Event {
+        time_unix_nano: start_ns + n,
+        name: "retry".to_owned(),
+        attributes: vec![pair(0, n)],
+        ..Event::default()
+    };
+    let span = |n: u64| Span {
+        trace_id: 5_u128.to_be_bytes().to_vec(),
+        span_id: n.to_be_bytes().to_vec(),
+        parent_span_id: if n == 1 { Vec::new() } else { (n - 1).to_be_bytes().to_vec() },
+        name: "step".to_owned(),
+        start_time_unix_nano: start_ns + n,
+        end_time_unix_nano: start_ns + n + 1000,
+        attributes: (0..20).map(|key| pair(key, n)).collect(),
+        events: vec![event(n), event(n + 1)],
+        status: Some(Status::default()),
+        ..Span::default()
+    };
+    let sent: Vec<Span> = (1..=2500).map(span).collect();
+    send(&node, &sent[..2000], 250).await;
+    node.flush().await;
+    send(&node, &sent[2000..], 250).await;
+
+    let reply =
+        node.http.get_with("/api/traces/5", &[], &[("accept", "application/protobuf")]).await.success().unwrap();
+    let trace = TracesData::decode(&reply.body[..]).unwrap();
+    let found = &trace.resource_spans[0].scope_spans[0].spans;
+    assert_eq!(found.len(), sent.len(), "{:?}", reply.headers);
+    assert_eq!(found.iter().zip(&sent).find(|(found, sent)| found != sent), None);
+    let answer = node.http.json("/api/v2/traces/5", &[]).await;
+    let count = answer["trace"]["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().map(Vec::len);
+    assert_eq!(count, Some(sent.len()), "{}", answer["message"]);
 }
 
 async fn assert_summary(node: &Cluster) {
