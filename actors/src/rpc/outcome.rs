@@ -77,3 +77,23 @@ pub(crate) fn from_proto(result: proto::PartResult) -> Result<PartOutcome, Submi
         None => Err(SubmitError::Unknown { reason: "an answer of an unknown kind".into() }),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pools_of_a_busy_leader_keep_their_names() {
+        let read = |name: &str| {
+            let result = Some(part_result::Result::Busy(name.to_owned()));
+            match from_proto(proto::PartResult { result }) {
+                Err(SubmitError::Busy { what }) => what,
+                other => panic!("{name}: {other:?}"),
+            }
+        };
+        for name in ["the pool of writes in flight", "the pool of unsealed data", "the queue of a shard"] {
+            assert_eq!(read(name), name);
+        }
+        assert_eq!(read("writes in flight"), "a pool of the shard's leader", "a name of 0.3.0");
+    }
+}

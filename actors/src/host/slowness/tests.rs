@@ -1,6 +1,7 @@
 //! Clusters of judges that take one probe a second.
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use trine_protocol::admin::AdminNode;
 
 use super::*;
 
@@ -101,4 +102,20 @@ fn the_report_of_level_4_keeps_its_text() {
     let report = Report { delays: SLOW_DISK, cause: Some(Cause::Disk), barred_tenths: 0, episodes: 2 };
     assert_eq!(serde_json::to_string(&report).unwrap(), text);
     assert_eq!(serde_json::from_str::<Report>(text).unwrap(), report);
+}
+
+#[test]
+fn the_document_of_a_slow_node_keeps_its_text_and_that_of_level_3_is_read() {
+    let text = concat!(
+        r#"{"id":0,"name":"","address":"","http_address":null,"zone":"","version":"","alive":false,"ready":false,"#,
+        r#""leaders_count":0,"replicas_count":0,"memory_bytes":0,"memory_budget_bytes":0,"memory_shares":[],"#,
+        r#""disk_used_bytes":0,"disk_free_bytes":0,"disk_full":false,"slow":"disk","#,
+        r#""maintenance_until_unix_ms":null,"draining":false,"drained":false,"weight":0}"#,
+    );
+    assert_eq!(Cause::ALL.map(Cause::as_str), ["cpu", "disk", "network"]);
+    let node = AdminNode { slow: Some("disk".to_owned()), ..AdminNode::default() };
+    assert_eq!(serde_json::to_string(&node).unwrap(), text);
+    assert_eq!(serde_json::from_str::<AdminNode>(text).unwrap(), node);
+    let older = text.replace(r#""slow":"disk","#, "");
+    assert_eq!(serde_json::from_str::<AdminNode>(&older).unwrap(), AdminNode::default());
 }

@@ -71,3 +71,36 @@ fn a_shard_at_level_1_has_no_registers() {
     let sealed = job.run(dir.path(), &Manifest::default()).unwrap();
     assert_eq!((sealed.manifest.registers.bytes(), sealed.manifest.encode()[4]), (0, 3));
 }
+
+/// The bytes of an entry for a new register that counts 64 KiB.
+fn large_entry(tag: u8, number: u16) -> Vec<u8> {
+    let mut entry = vec![1, 7, 3, tag];
+    entry.extend_from_slice(&number.to_le_bytes());
+    entry.extend_from_slice(b"\x07\0\0\xfd\xfe\x03");
+    entry.resize(entry.len() + 65_405, b'v');
+    entry.push(0);
+    entry
+}
+
+#[test]
+fn the_room_of_each_level_is_fixed_and_fits_into_a_manifest() {
+    for (level, expected) in [(Level::THIRD, [256, 0]), (Level::FOURTH, [320, 16])] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut state = ShardState::new(7, ShardConfig::default(), None);
+        state.apply(position(1), &encode_raise(level)).unwrap();
+        let mut index = 2;
+        for (tag, count) in [1_u8, 0x80].into_iter().zip(expected) {
+            for number in 0_u16..=count {
+                let result = if number < count { Ok(index) } else { Err(RegisterRefusal::Full) };
+                assert_eq!(apply(&mut state, index, &large_entry(tag, number)), result, "{level:?} {tag} {number}");
+                index += 1;
+            }
+        }
+        let Applied::Sealed(job) = state.apply(position(index), &encode_seal(SealReason::Requested)).unwrap() else {
+            panic!("a seal seals");
+        };
+        job.run(dir.path(), &Manifest::default()).unwrap();
+        let manifest = read_manifest(dir.path()).unwrap().unwrap();
+        assert_eq!(manifest.registers.bytes(), state.registers().bytes(), "{level:?}");
+    }
+}
