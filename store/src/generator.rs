@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use collection::{Collection, Overflow, Point};
+pub use collection::{Collection, Overflow, Point, is_overflow_series, row_id};
 pub use command::{Clock, Command};
 pub use histogram::Native;
 pub use settings::{Feature, Features, ITEMS_MAX, Settings};
@@ -197,6 +197,9 @@ impl Generator {
                 self.sums.add(&piece, &self.settings, bytes_max, self.collected_ms);
                 self.sums.reclaim(bytes_max, self.collected_ms, self.stored_ms);
             }
+            // A later collection may have shown the counts.
+            Command::Fold { time_ms, .. } if !self.sums.is_fair || time_ms != self.collected_ms => {}
+            Command::Fold { time_ms, rows } => self.sums.fold_refused(rows, time_ms, self.stored_ms),
         }
         self.sums.tenants.retain(|_, (_, table)| table.cost.bytes > 0);
         let forgotten = self.tenants.values().filter(|tenant| tenant.is_empty());

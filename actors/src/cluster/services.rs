@@ -59,8 +59,9 @@ impl Services {
         let services = &*self;
         let write = |parts: Vec<(u32, bytes::Bytes)>| async move {
             let on_their_way = services.ledger.intake.begin(parts.iter().map(|(_, part)| part));
-            on_their_way.acknowledge(&services.router.write(parts).await?);
-            Ok(())
+            let outcomes = services.router.write(parts).await?;
+            on_their_way.acknowledge(&outcomes);
+            Ok(outcomes)
         };
         self.generators.run(job, write).await;
     }

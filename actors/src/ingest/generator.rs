@@ -21,6 +21,7 @@ use trine_store::entry::{encode_generator, encode_raise};
 use trine_store::generator::{Clock, Command};
 use trine_store::model::Signal;
 use trine_store::part::PartHead;
+use trine_store::shard::PartOutcome;
 use wanted::Wanted;
 
 use crate::context::NodeContext;
@@ -101,7 +102,7 @@ impl Generators {
     /// Collects in every interval, and stores the samples by `write`.
     pub(crate) async fn run<F>(&self, job: Job, write: impl Fn(Vec<(u32, Bytes)>) -> F)
     where
-        F: Future<Output = Result<(), WriteError>>,
+        F: Future<Output = Result<Vec<PartOutcome>, WriteError>>,
     {
         let collector = &Collector::new(self.context.clone(), write);
         let mut running = FuturesUnordered::new();

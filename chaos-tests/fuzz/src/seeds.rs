@@ -11,9 +11,10 @@ use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::{put_bytes, put_ivarint, put_uvarint};
 use trine_store::entry::{
-    SealReason, WriteEntryBuilder, encode_delete_tenant, encode_give_up, encode_objects, encode_register,
-    encode_rewind, encode_seal, encode_seal_rows,
+    SealReason, WriteEntryBuilder, encode_delete_tenant, encode_generator, encode_give_up, encode_objects,
+    encode_register, encode_rewind, encode_seal, encode_seal_rows,
 };
+use trine_store::generator::Command;
 use trine_store::level::Level;
 use trine_store::limits::TenantStep;
 use trine_store::lost::{Loss, LossReason};
@@ -203,6 +204,7 @@ fn entries() -> Vec<Vec<u8>> {
     entries.extend([ObjectChange::Stored(object()), ObjectChange::Round(1)].iter().map(encode_objects));
     let request = CompactRequest { signal: Signal::Logs, window_ms: 0, inputs: vec![object().block.file.clone()] };
     entries.push(encode_give_up(&request, &Loss { reason: LossReason::Requested, facts: [("t".into(), 2)].into() }));
+    entries.push(encode_generator(&Command::Fold { time_ms: 9, rows: vec![7] }));
     entries
 }
 

@@ -6,11 +6,34 @@ use super::histogram::{Histogram, Native};
 use super::labels::INSTANCE;
 use super::series::{Family, OVERFLOW_KEY, Row, SeriesTable, Source, UNSTAMPED};
 use super::settings::{Feature, Settings};
+use crate::codec::put_bytes;
 use crate::model::LabelsBuilder;
 use crate::model::labels::LabelsIter;
+use crate::model::signal::key_hash;
 
 /// Metric that names the label to blame for an overflow. Its value is the number of that label's values.
 const OVERFLOW_METRIC: &str = "traces_overflow_label_values";
+/// Max length of the canonical labels of an overflow series.
+const OVERFLOW_SERIES_BYTES_MAX: usize = 192;
+
+/// Whether canonical labels look like those of an overflow series. A client may send such labels, too.
+pub fn is_overflow_series(key: &[u8]) -> bool {
+    key.len() <= OVERFLOW_SERIES_BYTES_MAX
+        && key.ends_with(OVERFLOW_KEY)
+        && LabelsIter::over(key).next().is_some_and(|(name, _)| name == INSTANCE)
+}
+
+/// Names the row from which a collection has made the series with these canonical labels.
+pub fn row_id(tenant: &str, series_key: &[u8]) -> u64 {
+    let mut key = Vec::with_capacity(series_key.len());
+    for (name, value) in LabelsIter::over(series_key) {
+        if ![INSTANCE, "__name__", "le"].contains(&name) {
+            put_bytes(&mut key, name.as_bytes());
+            put_bytes(&mut key, value.as_bytes());
+        }
+    }
+    key_hash(tenant, &key)
+}
 
 /// Value of a sample.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -29,6 +52,14 @@ pub struct Overflow {
     pub values_count: usize,
 }
 
+/// The samples that a collection writes for its new rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pass {
+    Both,
+    Zeros,
+    Counts,
+}
+
 /// The rows of one tenant that are still to be written.
 #[derive(Debug)]
 pub struct Collection {
@@ -38,6 +69,7 @@ pub struct Collection {
     written: usize,
     time_ms: i64,
     stored_ms: i64,
+    pass: Pass,
 }
 
 impl Collection {
@@ -51,7 +83,29 @@ impl Collection {
         // Rows that began behind the entry belong to the next collection.
         let rows = series.rows().filter(|(.., row)| row.zero_ms != UNSTAMPED);
         let rows = rows.map(|(family, key, row)| (family, key.clone(), row.clone())).collect();
-        Self { tenant, settings, rows, written: 0, time_ms, stored_ms }
+        Self { tenant, settings, rows, written: 0, time_ms, stored_ms, pass: Pass::Both }
+    }
+
+    /// Only the zeros that new rows begin with, if there are such rows. They ask for the series before any count is shown.
+    pub fn zeros(&self) -> Option<Self> {
+        let rows: Vec<_> = self.rows.iter().filter(|(.., row)| row.zero_ms > self.stored_ms).cloned().collect();
+        if rows.is_empty() {
+            return None;
+        }
+        Some(Self {
+            tenant: self.tenant.clone(),
+            settings: self.settings.clone(),
+            rows,
+            written: 0,
+            time_ms: self.time_ms,
+            stored_ms: self.stored_ms,
+            pass: Pass::Zeros,
+        })
+    }
+
+    /// Leaves out the samples of [`Self::zeros`], because they are stored.
+    pub fn skip_zeros(&mut self) {
+        self.pass = Pass::Counts;
     }
 
     /// Whether all rows were written.
@@ -71,7 +125,8 @@ impl Collection {
         let mut overflows = Vec::new();
         while let Some((family, key, row)) = self.rows.get(self.written).filter(|_| out.bytes < bytes_max) {
             self.write_row(*family, key, row, &mut out);
-            if **key == *OVERFLOW_KEY && [UNSTAMPED, self.time_ms].contains(&row.changed_ms) {
+            if self.pass != Pass::Zeros && **key == *OVERFLOW_KEY && [UNSTAMPED, self.time_ms].contains(&row.changed_ms)
+            {
                 let overflow = self.blame(*family);
                 out.select(OVERFLOW_METRIC, b"", &[("processor", overflow.processor), ("label", &overflow.label)]);
                 out.put(self.time_ms, Point::Float(overflow.values_count as f64));
@@ -99,27 +154,35 @@ impl Collection {
         row: &Row,
         out: &mut Output<'_, impl FnMut(&[u8], i64, Point<'_>)>,
     ) {
+        // The histograms of an older row begin anew with other buckets.
+        let has_zeros = self.pass != Pass::Counts || row.zero_ms <= self.stored_ms;
+        let has_counts = self.pass != Pass::Zeros;
         for (name, source) in family.metrics(&self.settings) {
             match source {
+                Source::Info if !has_counts => {}
                 Source::Info => {
                     out.select(name, key, &[]);
                     out.put(self.time_ms, Point::Float(1.0));
                 }
                 Source::Counter(at) => {
                     out.select(name, key, &[]);
-                    if row.zero_ms > self.stored_ms {
+                    if has_zeros && row.zero_ms > self.stored_ms {
                         out.put(row.zero_ms, Point::Float(0.0));
                     }
-                    out.put(self.time_ms, Point::Float(row.counters[at]));
+                    if has_counts {
+                        out.put(self.time_ms, Point::Float(row.counters[at]));
+                    }
                 }
                 Source::Histogram(_) if row.histograms_zero_ms == UNSTAMPED => {}
                 Source::Histogram(at) => {
                     let series = (name, key, family.buckets(&self.settings));
                     let empty = Histogram::default();
-                    if row.histograms_zero_ms > self.stored_ms {
+                    if has_zeros && row.histograms_zero_ms > self.stored_ms {
                         self.write_histogram(series, row.histograms_zero_ms, &empty, out);
                     }
-                    self.write_histogram(series, self.time_ms, row.histograms.get(at).unwrap_or(&empty), out);
+                    if has_counts {
+                        self.write_histogram(series, self.time_ms, row.histograms.get(at).unwrap_or(&empty), out);
+                    }
                 }
             }
         }

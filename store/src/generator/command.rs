@@ -44,6 +44,9 @@ pub enum Command {
     Ship { time_ms: i64, added: u64 },
     /// Adds a piece of a shipment to the sums, which may take `bytes_max`. From level 3 on.
     Add { piece: Piece, bytes_max: u64 },
+    /// Moves new rows of the collection at `time_ms` into their overflow rows, because their series were refused.
+    /// Each is named by its [`row_id`](super::row_id). From level 4 on.
+    Fold { time_ms: i64, rows: Vec<u64> },
 }
 
 impl Command {
@@ -77,6 +80,12 @@ impl Command {
                 piece.encode(out);
                 put_uvarint(out, *bytes_max);
             }
+            Self::Fold { time_ms, rows } => {
+                out.push(6);
+                put_times(out, [*time_ms]);
+                put_uvarint(out, rows.len() as u64);
+                rows.iter().for_each(|id| out.extend_from_slice(&id.to_le_bytes()));
+            }
         }
     }
 
@@ -97,6 +106,11 @@ impl Command {
             3 => times(r).map(|[time_ms, interval_ms, stored_ms]| Self::Collect { time_ms, interval_ms, stored_ms }),
             4 => times(r).and_then(|[time_ms]| Ok(Self::Ship { time_ms, added: r.uvarint("shipment")? })),
             5 => Ok(Self::Add { piece: Piece::decode(r)?, bytes_max: r.uvarint("bytes of the sums")? }),
+            6 => {
+                let [time_ms] = times(r)?;
+                let rows = (0..r.count(8, "rows count")?).map(|_| r.u64("row id"));
+                Ok(Self::Fold { time_ms, rows: rows.collect::<Result<_, _>>()? })
+            }
             other => Err(Error::Unknown { what: "generator command", value: u64::from(other), at }),
         }
     }

@@ -350,6 +350,31 @@ impl SeriesTable {
         self.sum_cost(settings);
     }
 
+    /// Moves the refused rows that began after `stored_ms` into the overflow rows. Samples have shown the counts of older ones.
+    pub(super) fn fold_new(
+        &mut self,
+        settings: &Settings,
+        collected_ms: i64,
+        stored_ms: i64,
+        is_refused: impl Fn(&[u8]) -> bool,
+    ) {
+        let mut refused = Vec::new();
+        for (family, key, row) in self.rows() {
+            if row.zero_ms > stored_ms && **key != *OVERFLOW_KEY && is_refused(&key[..]) {
+                refused.push((family as usize, key.clone()));
+            }
+        }
+        // Every replica must add the floats in the same order.
+        refused.sort_unstable();
+        for (number, key) in refused {
+            let Some(row) = self.families[number].remove(&key) else { continue };
+            let overflow = (Family::ALL[number], OVERFLOW_KEY);
+            self.update(settings, Cost::default(), overflow, |sum| sum.add(&row, collected_ms));
+        }
+        self.families.iter_mut().for_each(|rows| rows.shrink_to(2 * rows.len()));
+        self.sum_cost(settings);
+    }
+
     fn sum_cost(&mut self, settings: &Settings) {
         let (mut all, mut ending_bytes) = (Cost::default(), 0);
         for (family, key, row) in self.rows() {

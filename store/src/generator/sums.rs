@@ -13,6 +13,7 @@ use super::settings::Settings;
 use super::{SettingsByTenant, settings_for, sharing};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::fair::{Limit, Report, Use};
+use crate::model::signal::key_hash;
 use crate::model::{Labels, TENANT_BYTES_MAX};
 
 /// A piece ends at this size. With one more row it still fits into an entry.
@@ -193,6 +194,14 @@ impl Sums {
         let ceiling = sharing::ceiling(limit, uses).saturating_sub(TENANT_BYTES);
         for (settings, table) in self.tenants.values_mut() {
             table.fold(settings, ceiling, collected_ms, stored_ms);
+        }
+    }
+
+    /// Folds the rows with these ids, if they began after `stored_ms`.
+    pub(super) fn fold_refused(&mut self, mut ids: Vec<u64>, collected_ms: i64, stored_ms: i64) {
+        ids.sort_unstable();
+        for (name, (settings, table)) in &mut self.tenants {
+            table.fold_new(settings, collected_ms, stored_ms, |key| ids.binary_search(&key_hash(name, key)).is_ok());
         }
     }
 

@@ -5,9 +5,10 @@ use bytes::Bytes;
 use prost::Message;
 use trine_query::promql::exemplar::{ExemplarMessage, LabelMessage};
 use trine_query::promql::histogram::wire::{HistogramMessage, SpanMessage};
-use trine_store::generator::{Collection, Native, Overflow, Point};
+use trine_store::generator::{Collection, Native, Overflow, Point, row_id};
 use trine_store::model::Slot;
-use trine_store::part::SampleKind;
+use trine_store::part::{PartRef, SampleKind};
+use trine_store::shard::PartOutcome;
 
 use crate::ingest::sample_parts::Parts;
 
@@ -36,6 +37,21 @@ pub(super) fn next_batch(instance: &str, left: &mut Vec<Collection>, shard_of: i
         left.pop_if(|collection| collection.is_done());
     }
     batch
+}
+
+/// The ids of the rows for whose series a shard had no memory. A tenant's own limit would refuse the overflow series, too.
+pub(super) fn refused_rows(parts: &[(u32, Bytes)], outcomes: &[PartOutcome]) -> Vec<u64> {
+    let mut rows = Vec::new();
+    for ((_, part), outcome) in parts.iter().zip(outcomes) {
+        if let Some(over) = &outcome.over_limit
+            && over.is_of_memory
+            && let Ok(part) = PartRef::decode(part)
+        {
+            let refused = over.series.iter().filter_map(|position| part.defs.get(*position as usize));
+            rows.extend(refused.map(|def| row_id(part.tenant, def.key)));
+        }
+    }
+    rows
 }
 
 fn add(parts: &mut Parts<'_, impl Fn(Slot) -> u32>, key: &[u8], timestamp: i64, point: Point<'_>) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use trine_store::fair::{Limit, Standing, Verdict};
+use trine_store::generator::is_overflow_series;
 use trine_store::model::tenant::owner_of;
 use trine_store::part::DefRef;
 use trine_store::tsdb::HeadStats;
@@ -21,6 +22,8 @@ const RESERVE_PART: u64 = 4;
 const OFFERED_PART: u64 = 3;
 /// Free places wait so long for a tenant that was refused below its share.
 const HELD_MINUTES: u32 = 2;
+/// Overflow series of span metrics may take this part of the capacity on top, so that a refused tenant has its totals.
+const OVERFLOW_PART: u64 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Places {
@@ -34,6 +37,8 @@ pub(super) struct Places {
     lent_bytes: u64,
     /// Before this minute, tenants over their share get no free place.
     held_until: u32,
+    /// Sum of the tenants' `overflows`.
+    overflows_count: u64,
 }
 
 #[derive(Debug, Default)]
@@ -42,6 +47,8 @@ struct Tenant {
     series: HashMap<u64, Place>,
     weight: u64,
     borrowed_bytes: u64,
+    /// The hashes of its series in the room for overflow series.
+    overflows: Vec<u64>,
 }
 
 #[derive(Debug)]
@@ -55,6 +62,16 @@ fn bytes_of(weight: u64, bytes_per_weight: f64) -> u64 {
     (weight as f64 * bytes_per_weight) as u64
 }
 
+/// The places for overflow series. Clients can send such labels, so this room is a pool, too.
+fn overflow_limit(bytes_max: u64) -> Limit {
+    let places = bytes_max / OVERFLOW_PART / USUAL_SERIES_BYTES;
+    Limit { capacity: places / 4 * 3, reserve: places / 4 }
+}
+
+fn has_overflow_place(bytes_max: u64, standing: Standing) -> bool {
+    matches!(overflow_limit(bytes_max).judge(standing, 1), Verdict::Fits | Verdict::Borrows)
+}
+
 impl Places {
     /// Notes a series that the shard stores already. [`Self::take_over`] follows the last one.
     pub(super) fn add_stored(&mut self, tenant: &str, def: &DefRef<'_>, minute: u32) {
@@ -64,6 +81,9 @@ impl Places {
             tenant.weight += weight;
             self.weight += weight;
             self.count += 1;
+            if is_overflow_series(def.key) {
+                tenant.overflows.push(def.hash);
+            }
         }
     }
 
@@ -75,7 +95,11 @@ impl Places {
         let reserve = bytes_max / RESERVE_PART;
         self.lent_bytes = self.excess_bytes(head, bytes_max).min(reserve / 4 * 3);
         let borrowed_max = self.lent_bytes.min((reserve - self.lent_bytes) / OFFERED_PART / 2);
+        // Overflow series beyond an equal share count as usual ones, or one tenant could close their room.
+        let overflows_max = overflow_limit(bytes_max).equal_share(self.tenants.len() as u64);
         for tenant in self.tenants.values_mut() {
+            tenant.overflows.truncate(overflows_max as usize);
+            self.overflows_count += tenant.overflows.len() as u64;
             tenant.borrowed_bytes = bytes_of(tenant.weight, self.bytes_per_weight).min(borrowed_max);
         }
     }
@@ -125,9 +149,16 @@ impl Places {
             let is_held = minute < self.held_until && used + bytes > limit.equal_share(tenants);
             let is_full = is_head_full || is_held || active + bytes > bytes_max;
             let total = if is_full { bytes_max + self.lent_bytes } else { active };
+            let own = tenant.overflows.len() as u64;
+            let overflows = Standing { total: self.overflows_count, tenants, used: own, borrowed: own };
             let lent = match limit.judge(Standing { total, tenants, used, borrowed: tenant.borrowed_bytes }, bytes) {
                 Verdict::Fits => 0,
                 Verdict::Borrows => bytes,
+                _ if may_lend && is_overflow_series(def.key) && has_overflow_place(bytes_max, overflows) => {
+                    tenant.overflows.push(def.hash);
+                    self.overflows_count += 1;
+                    0
+                }
                 refusal => {
                     if refusal == Verdict::NoReserve {
                         self.held_until = minute + HELD_MINUTES;
@@ -156,6 +187,7 @@ impl Places {
         for tenant in self.tenants.values_mut() {
             tenant.series.retain(|_, place| place.minute + KEPT_MINUTES > minute);
             tenant.series.shrink_to(tenant.series.len() * 3 / 2);
+            tenant.overflows.retain(|hash| tenant.series.contains_key(hash));
             let weight: u64 = tenant.series.values().map(|place| u64::from(place.weight)).sum();
             let freed = if may_repay { tenant.weight - weight } else { 0 };
             let repaid = bytes_of(freed, self.bytes_per_weight).min(tenant.borrowed_bytes);
@@ -166,6 +198,7 @@ impl Places {
         self.tenants.retain(|_, tenant| !tenant.series.is_empty());
         self.count = self.tenants.values().map(|tenant| tenant.series.len() as u64).sum();
         self.weight = self.tenants.values().map(|tenant| tenant.weight).sum();
+        self.overflows_count = self.tenants.values().map(|tenant| tenant.overflows.len() as u64).sum();
         let owed = self.lent_bytes.min(self.excess_bytes(head, bytes_max));
         let owed_part = owed as f64 / self.lent_bytes.max(1) as f64;
         for tenant in self.tenants.values_mut() {
@@ -305,6 +338,25 @@ mod tests {
                 assert_eq!(admitted, 10, "{per_minute} {minute} {head:?} {:?}", shard.places.bytes_by_tenant());
             }
         }
+    }
+
+    #[test]
+    fn refused_tenants_get_a_bounded_number_of_overflow_series() {
+        const KEY: &[u8] = b"\x16__metrics_gen_instance\x07cluster\x08__name__\x01m\x0fmetric_overflow\x04true";
+        let mut shard = Shard::default();
+        for flood in FLOODS {
+            shard.send(flood, 0..PLACES);
+        }
+        let copied = shard.send_keys("a", PLACES..2 * PLACES, KEY);
+        assert!((19..PLACES / OVERFLOW_PART).contains(&copied), "{copied}");
+        for flood in FLOODS {
+            assert_eq!(shard.send(flood, 2 * PLACES..3 * PLACES), 0, "{flood}");
+            assert_eq!(shard.send_keys(flood, PLACES..PLACES + 19, KEY), 19, "{flood}");
+        }
+        assert_eq!(shard.send("quiet", 0..100), 100, "{:?}", shard.places.bytes_by_tenant());
+        let head = shard.head();
+        shard.places.prune(&head, BYTES_MAX, KEPT_MINUTES);
+        assert_eq!(shard.places.overflows_count, 0);
     }
 
     #[test]

@@ -99,7 +99,7 @@ fn request(of: &Http, method: Method, path: &str) -> reqwest::RequestBuilder {
 }
 
 /// Calls the admin API with a token.
-async fn admin(of: &Http, token: &str, method: Method, path: &str, body: Value) -> Value {
+pub(crate) async fn admin(of: &Http, token: &str, method: Method, path: &str, body: Value) -> Value {
     let reply = request(of, method, path).bearer_auth(token).json(&body).send().await.expect("the node answers");
     let (status, text) = (reply.status(), reply.text().await.expect("a body"));
     assert!(status.is_success(), "{path}: {status} {text}");
@@ -107,7 +107,7 @@ async fn admin(of: &Http, token: &str, method: Method, path: &str, body: Value) 
 }
 
 /// Waits until a new cluster has agreed on its settings.
-async fn until_settings(cluster: &Cluster) {
+pub(crate) async fn until_settings(cluster: &Cluster) {
     for node in &cluster.nodes {
         until("settings of the new cluster", TIMEOUT, || node.http.try_json("/admin/v1/settings", &[])).await;
     }

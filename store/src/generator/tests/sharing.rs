@@ -33,6 +33,38 @@ impl Shard {
         }
     }
 
+    /// Collects the only tenant as a leader does, and returns the stored samples in their order.
+    fn collect_refusing(&mut self, is_refused: impl Fn(&Labels) -> bool) -> Vec<(Labels, f64)> {
+        self.jump(10);
+        let time_ms = self.clock.now_ms;
+        self.apply(&encode_generator(&Command::Collect { time_ms, interval_ms: 15_000, stored_ms: self.stored_ms }));
+        self.stored_ms = time_ms;
+        let mut stored = Vec::new();
+        let mut write = |mut collection: Collection| {
+            let mut refused = Vec::new();
+            collection.write("cluster", usize::MAX, |key, _, point| {
+                let labels = Labels::decode(key).unwrap();
+                assert_eq!(is_overflow_series(key), labels.get("metric_overflow").is_some(), "{labels}");
+                if is_refused(&labels) {
+                    refused.push(row_id("t", key));
+                } else if let Point::Float(value) = point {
+                    stored.push((labels, value));
+                }
+            });
+            refused
+        };
+        if let Some(zeros) = self.state.generator().collections(time_ms).unwrap()[0].zeros() {
+            let fold = encode_generator(&Command::Fold { time_ms, rows: write(zeros) });
+            self.apply(&fold);
+            self.restart();
+            self.apply(&fold);
+        }
+        let mut counts = self.state.generator().collections(time_ms).unwrap().remove(0);
+        counts.skip_zeros();
+        assert!(write(counts).is_empty(), "a refused row is left");
+        stored
+    }
+
     /// The calls of each tenant in the sums.
     fn totals(&self) -> Vec<f64> {
         let tables = self.state.generator().sums.tenants.values();
@@ -141,4 +173,53 @@ fn the_bytes_of_an_ending_row_are_fixed() {
     let sums = Sums::decode(&bytes, &all).unwrap();
     assert_eq!((sums.tenants["t"].1.staying_bytes(), sums.encode()), (0, bytes));
     assert_eq!(Sums::decode(table, &all).unwrap().encode(), table);
+}
+
+#[test]
+fn a_row_with_one_refused_series_counts_in_the_overflow_series_until_it_is_admitted() {
+    let mut shard = shard_at(Level::FOURTH, 1 << 20);
+    let mut last = BTreeMap::<String, f64>::new();
+    for round in 0..4u64 {
+        shard.send(&operations(round * 10..(round + 1) * 10, 5));
+        shard.add_up(SUMS_BYTES);
+        let stored = shard.collect_refusing(|labels| {
+            round < 3 && labels.get("span_name") == Some("GET /0001") && labels.get("le") == Some("1")
+        });
+        for (labels, value) in stored.into_iter().filter(|(labels, _)| labels.get("processor").is_none()) {
+            let before = last.insert(labels.to_string(), value);
+            assert!(before.map_or(value == 0.0, |before| before <= value), "{labels}: {before:?}, then {value}");
+        }
+    }
+    let sum = |metric: &str, label: &str| -> f64 {
+        last.iter().filter(|(labels, _)| labels.contains(metric) && labels.contains(label)).map(|(_, n)| *n).sum()
+    };
+    let sums = [sum(CALLS, ""), sum("_bucket", ""), sum(CALLS, "metric_overflow"), sum(CALLS, "GET /0001")];
+    assert_eq!(sums, [40.0, 3.0 * 40.0, 6.0, 2.0], "{last:?}");
+}
+
+#[test]
+fn only_new_rows_of_the_latest_collection_fold_from_level_4_on() {
+    for (level, collections, late_ms, left) in
+        [(Level::FOURTH, 1, 0, 0), (Level::THIRD, 1, 0, 5), (Level::FOURTH, 2, 0, 5), (Level::FOURTH, 1, 1, 5)]
+    {
+        let mut shard = shard_at(level, 1 << 20);
+        shard.send(&operations(0..10, 5));
+        shard.add_up(SUMS_BYTES);
+        let mut rows = Vec::new();
+        for _ in 0..collections {
+            rows.extend(shard.collect().series(CALLS).map(|(labels, _)| row_id("t", labels.as_bytes())));
+        }
+        shard.apply(&encode_generator(&Command::Fold { time_ms: shard.clock.now_ms - late_ms, rows }));
+        let samples = shard.collect();
+        assert_eq!((named(&samples), samples.sum(CALLS)), (left, 10.0), "{level:?} {collections} {late_ms}");
+    }
+}
+
+#[test]
+fn the_bytes_of_the_command_to_fold_are_fixed() {
+    let fixture: &[u8] = b"\x01\x08\x06\x09\x01\x07\0\0\0\0\0\0\0";
+    let command = Command::Fold { time_ms: 9, rows: vec![7] };
+    assert_eq!(encode_generator(&command), fixture);
+    assert_eq!(Command::decode(&mut Reader::new(&fixture[2..])).unwrap(), command);
+    assert_eq!(row_id("t", b"\x08__name__\x01m\x01a\x01b\x02le\x011"), key_hash("t", b"\x01a\x01b"));
 }
