@@ -4,6 +4,7 @@
 //! times. Any other group is evaluated time by time, as live.
 //!
 //! All memory is charged to the account of one query. A stretch that does not fit is evaluated again in shorter ones.
+//! A single time that does not fit counts as failed.
 mod alerts;
 mod group;
 mod pace;
@@ -14,6 +15,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,6 +97,8 @@ struct Running {
     is_stepwise: bool,
     state: GroupState,
     report: GroupReport,
+    /// Rules of a backtest whose expressions exceeded the memory at their last time.
+    oversized: BTreeSet<usize>,
 }
 
 /// Results of recording rules over a time, with the markers that end series.
@@ -142,7 +146,7 @@ impl Past {
             let group = groups[place].clone();
             let is_stepwise = group::is_stepwise(&group.planned);
             let report = GroupReport::of(&group.planned);
-            Running { group, place, is_stepwise, state: GroupState::default(), report }
+            Running { group, place, is_stepwise, state: GroupState::default(), report, oversized: BTreeSet::new() }
         });
         let held = around.ctx.memory.open();
         // Past times must not take the memory of the rules that run now.
@@ -189,10 +193,28 @@ impl Past {
             self.held = self.around.ctx.memory.open();
             let steps = (last_ms - self.next_ms) / interval_ms.max(1) + 1;
             let is_shorter = matches!(error, Error::Memory(_)) && self.pace.shorten(steps);
+            if !is_shorter && query::is_too_large(&error) && self.purpose == Purpose::Backtest {
+                return self.skip(last_ms, &error).map(Some);
+            }
             if !is_shorter || error.is_passing() {
                 return Err(error);
             }
         }
+    }
+
+    /// Fails all rules up to `last_ms`, because their results do not fit together.
+    fn skip(&mut self, last_ms: i64, error: &Error) -> Result<Vec<Recorded>> {
+        self.held.set(self.kept_bytes)?;
+        let mut done = Vec::with_capacity(self.groups.len());
+        for Running { group, state, .. } in &self.groups {
+            let steps = Steps::between(group.at_ms, group.interval_ms, self.next_ms, last_ms);
+            done.push(steps.map(|steps| {
+                let mut stretch = Stretch::new(&group.planned, state, &steps, self.around.ctx.memory.open());
+                stretch.failed.iter_mut().for_each(|failed| failed.add(steps.times(), || error.to_string()));
+                stretch
+            }));
+        }
+        self.commit(done, last_ms)
     }
 
     /// Evaluates each group up to `last_ms`. It changes only the overlay.
@@ -200,17 +222,16 @@ impl Past {
         aside::leave(&self.around.query()).await?;
         self.held.set(self.kept_bytes)?;
         let which = if self.purpose == Purpose::Backfill { Which::Recording } else { Which::All };
-        // No stretch is shorter. A backfill reports such a time as failed, and still stores the others.
-        let skips_large = self.purpose == Purpose::Backfill && self.pace.steps == 1;
+        let is_shortest = self.pace.steps == 1;
         let mut done: Vec<Option<Stretch>> = Vec::with_capacity(self.groups.len());
         for running in &self.groups {
-            let Running { group, is_stepwise, state, .. } = running;
+            let Running { group, is_stepwise, state, oversized, .. } = running;
             let Some(steps) = Steps::between(group.at_ms, group.interval_ms, self.next_ms, last_ms) else {
                 done.push(None);
                 continue;
             };
             let evaluation =
-                group::Evaluation { group: &group.planned, around: &self.around, which, steps, skips_large };
+                group::Evaluation { group: &group.planned, around: &self.around, which, steps, is_shortest, oversized };
             let stretch = match is_stepwise {
                 true => evaluation.step_by_step(state).await?,
                 false => evaluation.at_once(state, self.reads_alerts).await?,
@@ -226,8 +247,16 @@ impl Past {
         let points_bytes = stretches().map(|stretch| stretch.results_bytes).sum::<u64>()
             + stretches().map(|stretch| stretch.found_bytes).max().unwrap_or(0);
         let mut out = Vec::new();
+        let mut has_new_oversized = false;
         for (running, stretch) in self.groups.iter_mut().zip(done) {
             let Some(stretch) = stretch else { continue };
+            for (position, failed) in stretch.failed.iter().enumerate() {
+                if failed.ends_too_large && self.purpose == Purpose::Backtest {
+                    has_new_oversized |= running.oversized.insert(position);
+                } else {
+                    running.oversized.remove(&position);
+                }
+            }
             running.state = stretch.state;
             // From now on, `kept_bytes` has the states.
             running.state.rules.iter_mut().for_each(|rule| rule.charge = StateCharge::default());
@@ -248,6 +277,10 @@ impl Past {
         let states_bytes: u64 = states.map(|rule| state_bytes(&rule.alerts, &rule.written)).sum();
         self.kept_bytes = self.around.overlay.commit() + states_bytes + self.episodes_bytes;
         self.pace.passed(points_bytes, self.around.ctx.memory.bytes_max().saturating_sub(self.kept_bytes));
+        if has_new_oversized {
+            // Short stretches do not help that rule, and each of its tries fills the memory. Long ones bound the tries.
+            self.pace = Pace::new();
+        }
         Ok(out)
     }
 

@@ -1,5 +1,5 @@
 //! One group over a stretch of time.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -51,7 +51,7 @@ pub(super) struct Stretch {
 }
 
 impl Stretch {
-    fn new(planned: &PlannedGroup, state: &GroupState, steps: &Steps, held: Charge) -> Self {
+    pub(super) fn new(planned: &PlannedGroup, state: &GroupState, steps: &Steps, held: Charge) -> Self {
         let rules = planned.group.rules.len();
         let mut state = GroupState { evaluated_ms: steps.last_ms, ..state.clone() };
         state.rules.resize(rules, RuleState::default());
@@ -73,8 +73,10 @@ pub(super) struct Evaluation<'a> {
     pub(super) around: &'a Surroundings,
     pub(super) which: Which,
     pub(super) steps: Steps,
-    /// Whether an expression that exceeds the memory of a query fails only its own rule.
-    pub(super) skips_large: bool,
+    /// Whether no stretch is shorter. An expression that exceeds the memory then fails only its own rule.
+    pub(super) is_shortest: bool,
+    /// Positions of the rules that fail in this way in a stretch of any length.
+    pub(super) oversized: &'a BTreeSet<usize>,
 }
 
 /// What one rule gave.
@@ -97,10 +99,13 @@ impl Evaluation<'_> {
             let mut evaluating: Vec<BoxFuture<'_, Result<Outcome>>> = Vec::with_capacity(wave.len());
             for &position in wave.iter().filter(|position| self.which.has(&self.group.group.rules[**position])) {
                 let before = std::mem::take(&mut out.state.rules[position]);
-                evaluating.push(Box::pin(self.rule(position, before, shows_alerts)));
+                evaluating.push(Box::pin(async move {
+                    let outcome = self.rule(position, before, shows_alerts).await;
+                    outcome.or_else(|error| self.skip(position, state, error))
+                }));
             }
             // The rules share one account, and a small one must not be skipped for the memory of a large one.
-            let width = if self.skips_large { 1 } else { RULES_AT_ONCE };
+            let width = if self.is_shortest || !self.oversized.is_empty() { 1 } else { RULES_AT_ONCE };
             let done: Vec<Outcome> = stream::iter(evaluating).buffer_unordered(width).try_collect().await?;
             let at_once = done.len().min(RULES_AT_ONCE) as u64;
             for Outcome { position, state, recorded, shown, episodes, failed, held, found_bytes } in done {
@@ -120,14 +125,33 @@ impl Evaluation<'_> {
         Ok(out)
     }
 
+    /// Fails a backtest's rule whose alerts or results of one time do not fit. It keeps its state, like a live rule.
+    fn skip(&self, position: usize, before: &GroupState, error: Error) -> Result<Outcome> {
+        if !self.is_shortest || self.which == Which::Recording || !query::is_too_large(&error) {
+            return Err(error);
+        }
+        let mut failed = Failed::default();
+        failed.add(self.steps.times(), || error.to_string());
+        Ok(Outcome {
+            position,
+            state: before.rules.get(position).cloned().unwrap_or_default(),
+            recorded: Vec::new(),
+            shown: Vec::new(),
+            episodes: Vec::new(),
+            failed,
+            held: self.around.ctx.memory.open(),
+            found_bytes: 0,
+        })
+    }
+
     async fn rule(&self, position: usize, mut state: RuleState, shows_alerts: bool) -> Result<Outcome> {
         let rule = &self.group.group.rules[position];
         let offset_ms = self.group.group.query_offset_ms.unwrap_or(0) as i64;
         let steps = self.steps.earlier(offset_ms);
         let mut held_found = self.around.ctx.memory.open();
+        let skips_large = self.is_shortest || self.oversized.contains(&position);
         let (found, mut failed) =
-            query::evaluate(self.group.language, self.around, &rule.expr, steps, self.skips_large, &mut held_found)
-                .await?;
+            query::evaluate(self.group.language, self.around, &rule.expr, steps, skips_large, &mut held_found).await?;
         let found_bytes = points_bytes(&found);
         let mut held = self.around.ctx.memory.open();
         let (mut series, mut shown, mut episodes) = (Vec::new(), Vec::new(), Vec::new());

@@ -22,6 +22,8 @@ pub(super) struct Failed {
     pub(super) times: BTreeSet<i64>,
     /// The first error.
     pub(super) error: Option<String>,
+    /// Whether the expression exceeded the memory at the last time.
+    pub(super) ends_too_large: bool,
 }
 
 impl Failed {
@@ -31,8 +33,13 @@ impl Failed {
     }
 }
 
+/// Whether the work exceeds the memory of one query, even on an idle node.
+pub(super) fn is_too_large(error: &Error) -> bool {
+    matches!(error, Error::Memory(_)) && !error.is_passing()
+}
+
 /// Evaluates an expression at all times. `held` grows by the result. An error that passes ends the evaluation, and so does
-/// a lack of memory unless `skips_large` is set.
+/// a lack of memory. With `skips_large`, the times before the first result fail instead.
 pub(super) async fn evaluate(
     language: Language,
     around: &Surroundings,
@@ -57,9 +64,12 @@ pub(super) async fn evaluate(
             held.add(points_bytes(&series) + series_bytes(&series))?;
             Ok(series)
         });
+        failed.ends_too_large = found.as_ref().is_err_and(is_too_large);
+        // A later time may lack only the memory that the earlier results hold.
+        let may_skip = skips_large && parts.is_empty();
         match found {
             Ok(series) => parts.push(series),
-            Err(error) if error.is_passing() || (!skips_large && matches!(error, Error::Memory(_))) => {
+            Err(error) if error.is_passing() || (failed.ends_too_large && !may_skip) => {
                 return Err(error);
             }
             Err(error @ (Error::Parse { .. } | Error::Unsupported { .. })) => {

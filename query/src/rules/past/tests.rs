@@ -238,13 +238,56 @@ async fn less_memory_gives_the_same_report_in_more_stretches() {
     pods.add((0..800).map(|pod| Sample::float(labels(pod), 40 * MINUTE, 1.0)));
     let pods: Arc<dyn Scatter> = Arc::new(pods);
     let (whole, few) = within(u64::MAX, pods.clone(), 1_000 * MINUTE).await.unwrap();
-    let (report, many) = within(5 << 20, pods.clone(), 1_000 * MINUTE).await.unwrap();
+    let (report, many) = within(5 << 20, pods, 1_000 * MINUTE).await.unwrap();
     let counts: Vec<_> = report.groups[1].rules.iter().map(|rule| (rule.episodes.len(), rule.error.clone())).collect();
     assert_eq!(counts, [(1, None), (800, None)]);
     assert_eq!(report, whole);
     assert!(many > 2 * few, "{many} and {few} stretches");
-    let refused = within(100 << 10, pods, 1_000 * MINUTE).await;
-    assert!(matches!(refused, Err(Error::Memory(_))), "{refused:?}");
+}
+
+/// A backtest within 1 MiB. One pod is up at each minute, and 200 more with names of `name_bytes` from minute 10 to 14.
+fn crowded(rules: &str, name_bytes: usize, minutes: i64) -> Past {
+    let pods = Overlay::alone();
+    let labels = |pod: &str| Labels::from_pairs([("__name__", "up"), ("pod", pod)]).unwrap();
+    pods.add((0..minutes).map(|minute| Sample::float(labels("a"), minute * MINUTE, 1.0)));
+    pods.add((0..200).map(|pod| Sample::float(labels(&format!("{pod:0name_bytes$}")), 10 * MINUTE, 1.0)));
+    let groups = groups(&format!("groups: [{{name: g, rules: [{rules}, {{alert: Small, expr: vector(1)}}]}}]"));
+    let mut around = around();
+    around.ctx.memory = QueryMemory::new(1 << 30, 1 << 20).account();
+    Past::new(groups, Arc::new(pods), None, around, Purpose::Backtest, (0, (minutes - 1) * MINUTE))
+}
+
+#[tokio::test]
+async fn a_backtest_reports_the_times_that_exceed_the_memory_as_failed() {
+    let wide = format!("labels: {{wide: {}}}", "a".repeat(10_000));
+    for (case, rule, name_bytes, episodes) in [
+        ("expression", "{alert: Large, expr: up}".to_owned(), 10_000, 1),
+        ("alerts", format!("{{alert: Large, expr: up, {wide}}}"), 3, 1),
+        ("results", format!("{{record: large, expr: up, {wide}}}"), 3, 0),
+    ] {
+        let mut past = crowded(&rule, name_bytes, 20);
+        while past.advance().await.expect(case).is_some() {}
+        let report = past.report(0);
+        let rules = &report.groups[0].rules;
+        let counts = Vec::from_iter(rules.iter().map(|rule| (rule.failures, rule.episodes.len())));
+        let error = rules[0].error.as_deref().unwrap_or_default();
+        assert_eq!(counts, [(5, episodes), (0, 1)], "{case}: {error}");
+        assert!(error.contains("more than 1 MiB of memory"), "{case}: {error}");
+        let mut all = rules.iter().flat_map(|rule| &rule.episodes);
+        assert!(all.all(|episode| episode.active_ms == 0 && episode.ended_ms.is_none()), "{case}: {report:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_rule_that_never_fits_is_not_tried_at_each_time() {
+    let mut past = crowded("{alert: Large, expr: 'last_over_time(up[1d])'}", 10_000, 500);
+    let mut stretches = 0;
+    while past.advance().await.unwrap().is_some() {
+        stretches += 1;
+    }
+    let report = past.report(0);
+    let failures = Vec::from_iter(report.groups[0].rules.iter().map(|rule| rule.failures));
+    assert!(failures == [490, 0] && stretches < 20, "{stretches} stretches: {report:?}");
 }
 
 #[tokio::test]
