@@ -66,6 +66,8 @@ impl Place {
         if self.is_held { Ok(()) } else { Err(TooMany) }
     }
 
+    /// Polls for the place, because a pool has no queue and wakes no waiter. The wait holds no turn and no lock.
+    /// A tenant's first place comes from the reserve, so it needs no wait while that lasts.
     async fn wait(&mut self) -> Result<(), TooMany> {
         if self.hold().is_ok() {
             return Ok(());

@@ -57,7 +57,8 @@ pub async fn instant(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, query: &Ins
     instant_within(scatter, ctx, query, SAMPLES_MAX).await
 }
 
-/// As [`instant`] with another bound. Errors: [`Error::TooManySamples`] for a query that needs more.
+/// Evaluates an instant query within a given number of samples.
+/// Errors: [`Error::TooManySamples`] for a query that needs more.
 pub async fn instant_within(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
@@ -78,7 +79,8 @@ pub async fn range(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, query: &Range
     range_within(scatter, ctx, query, SAMPLES_MAX).await
 }
 
-/// As [`range`] with another bound. Errors: [`Error::TooManySamples`] for a query that needs more.
+/// Evaluates a range query within a given number of samples.
+/// Errors: [`Error::TooManySamples`] for a query that needs more.
 pub async fn range_within(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
