@@ -40,6 +40,11 @@ const METRICS: &[Metric<Snapshot>] = &[
         "Memory held by the bodies of requests in progress, encoded and decoded, in bytes.",
         |s| s.inflight_bytes as f64,
     ),
+    Metric::counter(
+        "trine_api_request_peaks_bytes_total",
+        "Sum of the peak memory of the bodies of all requests, encoded and decoded, in bytes.",
+        |s| s.request_peaks_bytes as f64,
+    ),
     Metric::gauge("trine_api_query_bytes", "Memory held by running queries, without those of rules, in bytes.", |s| {
         s.query_bytes as f64
     }),
@@ -151,8 +156,13 @@ pub fn definitions() -> impl Iterator<Item = Definition> {
 
 impl Registry {
     /// Families of this crate; `inflight_bytes` is what the budget of request bodies holds now.
-    pub(crate) fn families(&self, inflight_bytes: usize, queries: &QueryMemory) -> Vec<MetricFamily> {
-        let snapshot = self.snapshot(inflight_bytes, queries);
+    pub(crate) fn families(
+        &self,
+        inflight_bytes: usize,
+        request_peaks_bytes: u64,
+        queries: &QueryMemory,
+    ) -> Vec<MetricFamily> {
+        let snapshot = self.snapshot(inflight_bytes, request_peaks_bytes, queries);
         METRICS.iter().map(|metric| metric.family(&snapshot)).collect()
     }
 }
@@ -169,7 +179,7 @@ mod tests {
         r.count_request("push", 204, Duration::from_millis(500));
         r.count_rejected("logs", "line_too_long", 2);
         r.count_tenant("a\"b", TenantCount { spans: 3, ..TenantCount::default() });
-        let text = render(&r.families(1024, &QueryMemory::unbounded()));
+        let text = render(&r.families(1024, 0, &QueryMemory::unbounded()));
         assert!(text.contains(
             "# TYPE trine_api_requests_total counter\ntrine_api_requests_total{operation=\"push\",code=\"204\"} 1\n"
         ));

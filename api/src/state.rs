@@ -195,7 +195,11 @@ impl Api {
 
     /// Every metric family of this process, as `/metrics` shows them.
     pub fn families(&self) -> Vec<MetricFamily> {
-        let mut families = self.registry().families(self.budget().used_bytes(), self.read().query_memory());
+        let mut families = self.registry().families(
+            self.budget().used_bytes(),
+            self.budget().peaks_bytes(),
+            self.read().query_memory(),
+        );
         families.extend(self.sources().iter().flat_map(|source| source.families()));
         families
     }

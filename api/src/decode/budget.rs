@@ -14,6 +14,8 @@ const UNIT_BYTES: usize = 1024;
 /// Requests make no claim while all together hold this part of the budget at most, so a small write takes no lock.
 /// The pool does not know their bytes.
 const UNCLAIMED_PART: usize = 8;
+/// A node's whole memory budget, in budgets of requests.
+const NODE_BUDGETS: usize = 8;
 /// Longest wait of a request for room. Most peaks are over by then, and clients need not repeat the request.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which a waiting request looks for room.
@@ -26,10 +28,17 @@ const RETRY_AFTER_S: u64 = 5;
 pub(crate) struct Budget {
     units: Pool,
     units_max: usize,
-    /// Units of all requests, with or without a claim.
-    used: Arc<AtomicUsize>,
+    counts: Arc<Counts>,
     /// Requests whose tenant is not known yet share the empty name.
     tenant: Arc<str>,
+}
+
+#[derive(Debug, Default)]
+struct Counts {
+    /// Units of all requests, with or without a claim.
+    used: AtomicUsize,
+    /// The sum of the peaks of all requests, in units.
+    peaks: AtomicU64,
 }
 
 /// Bytes held until dropped.
@@ -50,6 +59,8 @@ struct Holder {
     claim: OnceLock<Claim>,
     /// Time for which the request has waited for room.
     waited_ms: AtomicU64,
+    /// Most units that it has held, up to the end of its last [`Held`].
+    peak: AtomicUsize,
 }
 
 fn units_of(bytes: usize) -> usize {
@@ -64,17 +75,23 @@ impl Budget {
     pub(crate) fn new(bytes_max: usize) -> Self {
         let units_max = units_of(bytes_max);
         let units = Pool::new(Limit { capacity: units_max as u64, reserve: units_max as u64 / 8 });
-        Self { units, units_max, used: Arc::default(), tenant: Arc::default() }
+        Self { units, units_max, counts: Arc::default(), tenant: Arc::default() }
     }
 
     /// The same budget for the requests of a tenant.
     pub(crate) fn for_tenant(&self, tenant: &Arc<str>) -> Self {
-        Self { units: self.units.clone(), units_max: self.units_max, used: self.used.clone(), tenant: tenant.clone() }
+        Self {
+            units: self.units.clone(),
+            units_max: self.units_max,
+            counts: self.counts.clone(),
+            tenant: tenant.clone(),
+        }
     }
 
     /// Takes `bytes` now or refuses: for a while, or for good when the whole budget would not do.
     pub(crate) fn take(&self, bytes: usize) -> Result<Held, ApiError> {
-        let request = Arc::new(Holder { claim: OnceLock::new(), waited_ms: AtomicU64::new(0) });
+        let request =
+            Arc::new(Holder { claim: OnceLock::new(), waited_ms: AtomicU64::new(0), peak: AtomicUsize::new(0) });
         let mut held = Held { budget: self.clone(), request, own: 0, claimed: 0, beside: 0 };
         held.grow(bytes)?;
         Ok(held)
@@ -94,7 +111,12 @@ impl Budget {
 
     /// Bytes taken now.
     pub(crate) fn used_bytes(&self) -> usize {
-        self.used.load(Ordering::Relaxed) * UNIT_BYTES
+        self.counts.used.load(Ordering::Relaxed) * UNIT_BYTES
+    }
+
+    /// The sum of the peaks of all requests.
+    pub(crate) fn peaks_bytes(&self) -> u64 {
+        self.counts.peaks.load(Ordering::Relaxed) * UNIT_BYTES as u64
     }
 }
 
@@ -112,7 +134,7 @@ impl Held {
         let used_max = self.budget.units_max / UNCLAIMED_PART;
         let add = |used: usize| (used + units <= used_max).then_some(used + units);
         let is_taken = self.request.claim.get().is_none()
-            && self.budget.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+            && self.budget.counts.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         if is_taken {
             self.own += units;
         }
@@ -141,7 +163,7 @@ impl Held {
             return Ok(());
         }
         self.claim().take((self.own - self.claimed + units) as u64).map_err(|_| busy())?;
-        self.budget.used.fetch_add(units, Ordering::Relaxed);
+        self.budget.counts.used.fetch_add(units, Ordering::Relaxed);
         self.own += units;
         self.claimed = self.own;
         Ok(())
@@ -156,6 +178,14 @@ impl Held {
     /// Takes `bytes` more like [`Self::grow`], but waits for room.
     pub(crate) async fn decode(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.grow_soon(bytes, 0).await
+    }
+
+    /// Takes `bytes` like [`Self::decode`], but at most a quarter of the room that the request has left. Clients drop a request
+    /// that is too large, so only one that endangers the node is refused for good.
+    pub(crate) async fn decode_leniently(&mut self, bytes: usize) -> Result<(), ApiError> {
+        self.budget.check(bytes / NODE_BUDGETS)?;
+        let left_bytes = self.budget.units_max.saturating_sub(self.units()) * UNIT_BYTES;
+        self.decode(bytes.min(left_bytes / 4)).await
     }
 
     /// Waits up to [`ROOM_TIMEOUT`] in all for room that leaves `spare` units, or as many as a request of this size can leave.
@@ -193,7 +223,9 @@ impl Held {
 impl Drop for Held {
     fn drop(&mut self) {
         if self.own > 0 {
-            self.budget.used.fetch_sub(self.own, Ordering::Relaxed);
+            self.budget.counts.used.fetch_sub(self.own, Ordering::Relaxed);
+            let counted = self.request.peak.fetch_max(self.units(), Ordering::Relaxed);
+            self.budget.counts.peaks.fetch_add(self.units().saturating_sub(counted) as u64, Ordering::Relaxed);
         }
         if self.claimed > 0 {
             self.claim().give(self.claimed as u64);
@@ -247,6 +279,19 @@ mod tests {
         assert_eq!(uses(), (11, 11));
         drop(held);
         assert_eq!(uses(), (0, 0));
+    }
+
+    #[tokio::test]
+    async fn a_lenient_charge_refuses_only_more_than_the_node_has() {
+        let budget = Budget::new(100 * UNIT_BYTES);
+        let body = budget.take(20 * UNIT_BYTES).unwrap();
+        for (units, used) in [(5, Some(25)), (800, Some(40)), (801, None)] {
+            let mut piece = body.beside();
+            let taken = piece.decode_leniently(units * UNIT_BYTES).await;
+            assert_eq!(taken.ok().map(|()| budget.used_bytes() / UNIT_BYTES), used);
+        }
+        drop(body);
+        assert_eq!(budget.peaks_bytes(), 40 * UNIT_BYTES as u64);
     }
 
     #[test]

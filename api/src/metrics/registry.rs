@@ -55,6 +55,7 @@ pub(crate) struct Snapshot {
     pub(super) body_bytes: u64,
     pub(super) cut: u64,
     pub(super) inflight_bytes: usize,
+    pub(super) request_peaks_bytes: u64,
     pub(super) query_bytes: u64,
     pub(super) query_bytes_max: u64,
     pub(super) query_refusals: u64,
@@ -119,7 +120,7 @@ impl Registry {
     }
 
     /// Copies all counters; `inflight_bytes` is what the budget of request bodies holds now.
-    pub(crate) fn snapshot(&self, inflight_bytes: usize, queries: &QueryMemory) -> Snapshot {
+    pub(crate) fn snapshot(&self, inflight_bytes: usize, request_peaks_bytes: u64, queries: &QueryMemory) -> Snapshot {
         let outcomes = [
             ("accepted", &self.accepted),
             ("repeated", &self.repeated),
@@ -135,6 +136,7 @@ impl Registry {
             body_bytes: self.body_bytes.load(Ordering::Relaxed),
             cut: self.cut.load(Ordering::Relaxed),
             inflight_bytes,
+            request_peaks_bytes,
             query_bytes: queries.held_bytes(),
             query_bytes_max: queries.bytes_max(),
             query_refusals: queries.refused_count(),
@@ -156,7 +158,7 @@ mod tests {
         }
         registry.count_tenant("7", line);
         registry.count_tenant("idle", TenantCount::default());
-        let tenants = registry.snapshot(0, &QueryMemory::unbounded()).tenants;
+        let tenants = registry.snapshot(0, 0, &QueryMemory::unbounded()).tenants;
         assert_eq!(tenants.len(), Ledger::TENANTS_MAX + 1);
         assert_eq!((tenants["7"].lines, tenants[""].lines, tenants[""].line_bytes), (2, 5, 50));
     }

@@ -20,6 +20,10 @@ use crate::ingest::refusals::Refusals;
 const WHOLE_BYTES_MAX: usize = 4 << 20;
 /// Bytes of scopes and records in a piece, unless it has only one record.
 const PIECE_BYTES: usize = 1 << 20;
+/// Smaller pieces are spared the walk that counts their data points.
+const COUNTED_BYTES_MIN: usize = 256 << 10;
+/// Mean memory of a decoded data point, attribute or value.
+const POINT_MESSAGE_BYTES: usize = 96;
 /// Field of the list of resources in a request.
 const RESOURCES: u32 = 1;
 /// Field of the list of scopes in a resource, and of the list of records in a scope.
@@ -117,6 +121,11 @@ pub(super) async fn store<M: protobuf::Export, T: Outcome, F: Future<Output = Re
     for piece in pieces.iter() {
         let mut held = held.beside();
         held.decode(weigh::protobuf_bytes(&piece)?).await?;
+        // Data points lie below the levels that are weighed.
+        if M::HAS_POINTS && piece.len() >= COUNTED_BYTES_MIN {
+            let messages = protobuf::count_messages::<M>(&piece)?;
+            held.decode_leniently(messages.saturating_mul(POINT_MESSAGE_BYTES)).await?;
+        }
         let request = M::decode_shared(&piece).map_or_else(|| protobuf::decode(&piece, &mut held), Ok)?;
         let export = Export { request, refused: Refusals::default(), bytes_len: piece.len(), piece: place };
         all.add(store(export, held).await?);

@@ -10,6 +10,8 @@ use self::Kind::{Message, Text};
 pub(crate) trait Export: prost::Message + Default {
     /// Its texts.
     const TEXTS: Fields;
+    /// Whether its records are lists of data points.
+    const HAS_POINTS: bool = false;
 
     /// Reads a message that keeps parts of the body without copying them. `None` leaves the work to [`super::decode`].
     fn decode_shared(_body: &bytes::Bytes) -> Option<Self> {
@@ -31,6 +33,7 @@ impl Export for ExportLogsServiceRequest {
 
 impl Export for ExportMetricsServiceRequest {
     const TEXTS: Fields = Fields(&[(1, Message(&RESOURCE_METRICS))]);
+    const HAS_POINTS: bool = true;
 }
 
 /// Fields of a message by number. All others hold no text.
