@@ -1,6 +1,8 @@
 //! Previews and all other routes are listed and charged queries.
+mod allocated;
 mod data;
 mod measured;
+mod writes;
 
 use std::time::Duration;
 

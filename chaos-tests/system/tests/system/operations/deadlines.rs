@@ -1,5 +1,5 @@
 //! Every route answers in time, whatever has failed. A write that is acknowledged can be read.
-mod data;
+pub(crate) mod data;
 mod expired;
 pub(crate) mod routes;
 mod stamps;

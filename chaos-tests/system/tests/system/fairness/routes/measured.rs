@@ -1,59 +1,89 @@
-//! Compares the memory that each route takes with the memory that it charges.
-//!
-//! The workspace forbids the unsafe code of a counting allocator. So the node's peak of resident memory stands for the allocated
-//! bytes. It misses memory that the allocator had kept from earlier work.
+//! Compares the peak of the bytes that each route allocates with the peak of those that it charges.
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trine_test_kit::{Cluster, Http, try_until};
+use trine_test_kit::{Cluster, Http, now_ms, try_until};
 
-use super::{JSON, data, metric};
+use super::allocated::Allocated;
+use super::{JSON, data, metric, writes};
 use crate::operations::deadlines::routes::{self, Kind, Route};
 
-/// Stacks, buffers of connections, and the node's own work meanwhile.
+/// Buffers of connections, and the node's own work meanwhile.
 const SLACK_BYTES: u64 = 6 << 20;
 /// A node's memory limit, in budgets.
 const FACTOR: u64 = 2;
-const PEAKS: &str = "trine_query_memory_peaks_bytes_total";
+const QUERY_PEAKS: &str = "trine_query_memory_peaks_bytes_total";
+const REQUEST_PEAKS: &str = "trine_api_request_peaks_bytes_total";
 
+#[derive(Default)]
 struct Row {
     name: String,
+    is_write: bool,
     status: u16,
-    taken_bytes: u64,
+    /// The peak, above the bytes before the request.
+    allocated_bytes: u64,
+    /// Still allocated after the request.
+    kept_bytes: u64,
     charged_bytes: u64,
 }
 
-fn is_covered(taken_bytes: u64, charged_bytes: u64) -> bool {
-    taken_bytes <= FACTOR * charged_bytes + SLACK_BYTES
+impl Row {
+    fn is_covered_by(&self, charged_bytes: u64) -> bool {
+        // Stored data have their own shares: the heads, the series and the cache of the log.
+        let stored_bytes = if self.is_write { self.kept_bytes } else { 0 };
+        self.allocated_bytes <= FACTOR * charged_bytes + stored_bytes + SLACK_BYTES
+    }
+
+    fn is_right(&self) -> bool {
+        let is_valid = if self.is_write { self.status / 100 == 2 } else { !matches!(self.status, 0 | 400 | 415) };
+        is_valid && self.is_covered_by(self.charged_bytes)
+    }
+
+    fn line(&self) -> String {
+        let [allocated, kept, charged] = [self.allocated_bytes, self.kept_bytes, self.charged_bytes].map(|n| n >> 10);
+        format!("{:>6} {allocated:>14} {kept:>9} {charged:>12}  {}", self.status, self.name)
+    }
 }
 
-/// A figure of the node's process, without the pages of the program.
-fn resident_bytes(pid: u32, figure: &str) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let bytes = |name: &str| {
-        let text = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
-        text.trim_end_matches("kB").trim().parse::<u64>().unwrap() << 10
-    };
-    bytes(figure).saturating_sub(bytes("RssFile:") + bytes("RssShmem:"))
+/// A node whose allocations are counted.
+struct Counted {
+    cluster: Cluster,
+    allocated: Allocated,
 }
 
-async fn measure(http: &Http, pid: u32, name: String, request: impl Future<Output = u16>) -> Row {
-    let charged_before = metric(http, PEAKS).await;
-    // This sets the peak back to the present size.
-    std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
-    let before = resident_bytes(pid, "VmRSS:");
-    let status = request.await;
-    let taken_bytes = resident_bytes(pid, "VmHWM:").saturating_sub(before);
-    // An account is counted at its end, which may follow the last byte.
-    let charged = try_until("the charge", Duration::from_secs(2), || async {
-        let bytes = metric(http, PEAKS).await - charged_before;
-        if is_covered(taken_bytes, bytes) { Ok(bytes) } else { Err(bytes.to_string()) }
-    });
-    let charged_bytes = match charged.await {
-        Ok(bytes) => bytes,
-        Err(_) => metric(http, PEAKS).await - charged_before,
-    };
-    Row { name, status, taken_bytes, charged_bytes }
+impl Counted {
+    async fn start() -> Self {
+        let allocated = Allocated::build();
+        let node = Cluster::builder(1).settings(&["node.memory_bytes=2147483648"]);
+        let cluster = allocated.preload(node).start().await;
+        assert!(allocated.held_bytes() > 0, "the node must use the allocator of glibc");
+        Self { cluster, allocated }
+    }
+
+    /// Prints the row at once, so that a later failure does not hide it. `peaks` names the budget of the route.
+    async fn measure(&self, name: String, peaks: &str, request: impl Future<Output = u16>) -> Row {
+        let http = &self.cluster.http;
+        let charged_before = metric(http, peaks).await;
+        let before = self.allocated.held_bytes();
+        self.allocated.reset_peak();
+        let mut row = Row { name, is_write: peaks == REQUEST_PEAKS, status: request.await, ..Row::default() };
+        row.allocated_bytes = self.allocated.peak_bytes().saturating_sub(before);
+        row.kept_bytes = self.allocated.held_bytes().saturating_sub(before);
+        // An account is counted at its end, which may follow the last byte.
+        let charged = try_until("the charge", Duration::from_secs(2), || async {
+            let bytes = metric(http, peaks).await - charged_before;
+            if row.is_covered_by(bytes) { Ok(bytes) } else { Err(bytes.to_string()) }
+        })
+        .await;
+        row.charged_bytes = match charged {
+            Ok(bytes) => bytes,
+            Err(_) => metric(http, peaks).await - charged_before,
+        };
+        if row.status != 405 {
+            println!("{}", row.line());
+        }
+        row
+    }
 }
 
 /// Writes and changes of the cluster have other shares of the budget.
@@ -91,18 +121,9 @@ async fn mcp(http: &Http, method: &str, params: Value) -> Value {
     http.post("/mcp", &[JSON], message.to_string().into()).await.json()["result"].clone()
 }
 
-#[tokio::test]
-async fn every_route_charges_the_memory_that_it_takes() {
-    // The allocator must give freed memory back, or the next route would use it unseen.
-    let mut cluster = Cluster::builder(1)
-        .settings(&["node.memory_bytes=2147483648"])
-        .env("MALLOC_ARENA_MAX", "1")
-        .env("MALLOC_MMAP_THRESHOLD_", "16384")
-        .env("MALLOC_TRIM_THRESHOLD_", "16384")
-        .start()
-        .await;
-    let pid = cluster.program(0).pid();
-    let http = &cluster.http;
+async fn measure_queries() -> Vec<Row> {
+    let node = Counted::start().await;
+    let http = &node.cluster.http;
     data::all(http).await;
     data::alerts(http).await;
 
@@ -113,7 +134,7 @@ async fn every_route_charges_the_memory_that_it_takes() {
             let result = mcp(http, "tools/call", json!({"name": name, "arguments": arguments(name)})).await;
             if result["isError"] == false { 200 } else { 400 }
         };
-        rows.push(measure(http, pid, format!("tool {name}"), request).await);
+        rows.push(node.measure(format!("tool {name}"), QUERY_PEAKS, request).await);
     }
     let mut all: Vec<Route> =
         routes::all().into_iter().filter(|route| is_query(route) && !route.is_refused()).collect();
@@ -125,22 +146,43 @@ async fn every_route_charges_the_memory_that_it_takes() {
         if is_form && rows.iter().any(|row| row.name == as_get && row.status == 200) {
             continue;
         }
-        let request = async { route.ask_with(&cluster, large_parameters(&route.path)).await.status };
-        rows.push(measure(http, pid, format!("{} {}", route.method, route.path), request).await);
+        let request = async { route.ask_with(&node.cluster, large_parameters(&route.path)).await.status };
+        rows.push(node.measure(format!("{} {}", route.method, route.path), QUERY_PEAKS, request).await);
     }
     rows.retain(|row| row.status != 405);
+    rows
+}
 
-    let mut wrong = Vec::new();
-    println!("status  taken KiB  charged KiB  route");
-    for Row { name, status, taken_bytes, charged_bytes } in &rows {
-        let line = format!("{status:>6} {:>10} {:>12}  {name}", taken_bytes >> 10, charged_bytes >> 10);
-        println!("{line}");
-        if matches!(status, 0 | 400 | 415) || !is_covered(*taken_bytes, *charged_bytes) {
-            wrong.push(line);
-        }
+/// Uses another node, because the deletions among the queries go on in the background.
+async fn measure_writes() -> Vec<Row> {
+    let node = Counted::start().await;
+    // This waits until the shards take writes.
+    data::series(&node.cluster.http, 200, now_ms()).await;
+    let mut rows = Vec::new();
+    for mut route in routes::all().into_iter().filter(|route| route.method == "POST" && route.kind() == Kind::Write) {
+        route.own_write = Some(writes::large(&route.path));
+        let request = async {
+            let answer = route.ask(&node.cluster).await;
+            if answer.status / 100 != 2 {
+                println!("{answer:?}");
+            }
+            answer.status
+        };
+        rows.push(node.measure(format!("POST {}", route.path), REQUEST_PEAKS, request).await);
     }
+    rows
+}
+
+#[tokio::test]
+async fn every_route_charges_the_memory_that_it_takes() {
+    println!("status  allocated KiB  kept KiB  charged KiB  route");
+    let (queries, writes) = (measure_queries().await, measure_writes().await);
+    let wrong = Vec::from_iter(queries.iter().chain(&writes).filter(|row| !row.is_right()).map(Row::line));
     assert!(wrong.is_empty(), "these routes lack a valid request, or charge too little:\n{}", wrong.join("\n"));
-    let large = rows.iter().filter(|row| row.charged_bytes > SLACK_BYTES).count();
-    let is_seen = rows.iter().any(|row| row.taken_bytes > SLACK_BYTES);
-    assert!(rows.len() > 100 && large >= 10 && is_seen, "the data are too small: {large} of {} routes", rows.len());
+    for (rows, count_min) in [(queries, 101), (writes, 15)] {
+        let large = rows.iter().filter(|row| row.charged_bytes > SLACK_BYTES).count();
+        let is_seen = rows.iter().any(|row| row.allocated_bytes > SLACK_BYTES);
+        let count = rows.len();
+        assert!(count >= count_min && large >= 10 && is_seen, "the data are too small: {large} of {count} routes");
+    }
 }

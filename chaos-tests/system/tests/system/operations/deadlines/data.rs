@@ -17,10 +17,10 @@ use trine_test_kit::{Cluster, Http, until};
 
 use super::TIMEOUT;
 
-pub(super) const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
+pub(crate) const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
 
 /// Remote write for the metric `m`, with more labels.
-pub(super) fn samples(count: u8, times_ms: &[i64], more: &[(&str, &str)]) -> Vec<u8> {
+pub(crate) fn samples(count: u8, times_ms: &[i64], more: &[(&str, &str)]) -> Vec<u8> {
     let label = |&(name, value): &(&str, &str)| Label { name: name.into(), value: value.into() };
     let series = |n: u8| TimeSeries {
         labels: [("__name__", "m")].iter().chain(more).chain(&[("n", &*n.to_string())]).map(label).collect(),
@@ -31,7 +31,7 @@ pub(super) fn samples(count: u8, times_ms: &[i64], more: &[(&str, &str)]) -> Vec
 }
 
 /// Loki's push for `{app="a"}`, not compressed.
-pub(super) fn lines(count: u8, times_ms: &[i64]) -> Vec<u8> {
+pub(crate) fn lines(count: u8, times_ms: &[i64]) -> Vec<u8> {
     let entry = |ms: &i64| EntryAdapter {
         timestamp: Some(Timestamp::of_ns(ms * 1_000_000)),
         line: b"same".to_vec(),
@@ -58,7 +58,7 @@ pub(super) fn spans(count: u8, times_ms: &[i64]) -> Vec<u8> {
 }
 
 /// Equal OTLP log records without a time.
-pub(super) fn records(count: usize, text: &str) -> Vec<u8> {
+pub(crate) fn records(count: usize, text: &str) -> Vec<u8> {
     let body = Some(AnyValue { value: Some(any_value::Value::StringValue(text.into())) });
     let log_records = vec![LogRecord { body, ..LogRecord::default() }; count];
     let scope_logs = vec![ScopeLogs { log_records, ..ScopeLogs::default() }];

@@ -27,6 +27,8 @@ static CLIENT: LazyLock<Client> =
 pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: String,
+    /// Content type and body, in place of the usual small write.
+    pub(crate) own_write: Option<(&'static str, Vec<u8>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +77,7 @@ pub(crate) fn all() -> Vec<Route> {
         let path = path.replace("nodes/{name}", "nodes/node-3").replace("{id}", "1").replace("{*rest}", "name/values");
         let path = parameter.replace_all(&path, "x");
         let methods = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
-        routes.extend(methods.map(|method| Route { method, path: path.to_string() }));
+        routes.extend(methods.map(|method| Route { method, path: path.to_string(), own_write: None }));
     }
     routes.retain(|route| !route.is_grpc() || route.method == Method::POST);
     routes
@@ -208,6 +210,9 @@ impl Route {
 
     /// Content type and body of a write.
     fn written(&self) -> Option<(&'static str, Vec<u8>)> {
+        if self.own_write.is_some() {
+            return self.own_write.clone();
+        }
         let times = [now_ms() - 5000];
         let protobuf = match &*self.path {
             "/api/v1/write" => data::samples(KEYS, &times, &[]),
