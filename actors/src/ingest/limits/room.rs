@@ -3,10 +3,10 @@
 //! A leader lists the active series only while its shard is nearly full, so other clusters pay nothing for it.
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 use tracing::warn;
 use trine_store::fair::Report;
 use trine_store::memory::Account;
@@ -27,6 +27,12 @@ use crate::shard::{ShardHandle, SubmitError};
 const RECENT_MS: i64 = 60 * MINUTE_MS as i64;
 /// Max wait of a listing for the parts that were not checked.
 const UNCHECKED_TIMEOUT: Duration = Duration::from_secs(5);
+/// A small tenant waits so long for a list. Shards fill together, so a busy node may need many seconds for all of them.
+const LISTING_WAIT: Duration = Duration::from_millis(100);
+/// A tenant with at most this part of a shard's memory for series may pass a listing, with as many series.
+const PASSING_TENANT_PART: u64 = 128;
+/// The part for all series that pass.
+const PASSING_PART: u64 = 16;
 
 /// The lists of the shards that this node leads and that are nearly full.
 #[derive(Default)]
@@ -36,15 +42,73 @@ pub(super) struct Rooms {
     /// By shard, with a receiver for each [`Unchecked`].
     unchecked: Mutex<HashMap<u32, watch::Sender<()>>>,
     /// Held while stored series are listed, which takes memory.
-    pub(super) listing: tokio::sync::Mutex<()>,
+    pub(super) listing: Arc<tokio::sync::Mutex<()>>,
     warned_minute: AtomicU32,
 }
 
 /// Held by a part that no list has noted, until it is stored. A listing waits for it, or it would miss the part's series.
 pub(crate) type Unchecked = watch::Receiver<()>;
 
-/// Empty until the series that the shard stores are listed.
-type SharedRoom = Arc<OnceCell<Mutex<Places>>>;
+type SharedRoom = Arc<Room>;
+
+#[derive(Default)]
+struct Room {
+    /// Empty until the series that the shard stores are listed.
+    places: OnceLock<Mutex<Places>>,
+    /// Held by the task that lists them.
+    lister: Arc<tokio::sync::Mutex<()>>,
+    /// Series that have not waited for the list, by tenant. `places` is set under this lock, so it misses none.
+    passed: Mutex<HashMap<String, Passed>>,
+}
+
+#[derive(Default)]
+struct Passed {
+    /// By hash.
+    keys: HashMap<u64, Vec<u8>>,
+    bytes: u64,
+}
+
+impl Room {
+    /// Notes series for the coming list. Returns false if they are too many, or if the list is there.
+    fn pass(&self, tenant: &str, defs: &[DefRef<'_>], bytes_max: u64) -> bool {
+        let mut passed = locked(&self.passed);
+        let own = passed.get(tenant);
+        let new = defs.iter().filter(|def| own.is_none_or(|own| !own.keys.contains_key(&def.hash)));
+        let more: u64 = new.map(|def| USUAL_SERIES_BYTES + def.key.len() as u64).sum();
+        let used = own.map_or(0, |own| own.bytes);
+        let total: u64 = passed.values().map(|one| one.bytes).sum();
+        let fits = used + more <= bytes_max / PASSING_TENANT_PART && total + more <= bytes_max / PASSING_PART;
+        if !fits || self.places.get().is_some() {
+            return false;
+        }
+        let own = passed.entry(tenant.to_owned()).or_default();
+        own.keys.extend(defs.iter().map(|def| (def.hash, def.key.to_vec())));
+        own.bytes += more;
+        true
+    }
+
+    /// Puts the list of the stored series in force.
+    fn open(&self, mut places: Places, head: Option<HeadStats>, bytes_max: u64) {
+        let mut passed = locked(&self.passed);
+        let minute = minute();
+        for (tenant, own) in passed.drain() {
+            for (hash, key) in own.keys {
+                places.add_stored(&tenant, &DefRef { hash, key: &key }, minute);
+            }
+        }
+        if let Some(head) = head {
+            places.take_over(&head, bytes_max);
+        }
+        self.places.get_or_init(|| Mutex::new(places));
+    }
+}
+
+/// Whether a tenant has few series in the open head.
+async fn is_small(handle: &ShardHandle, tenant: &str, bytes_max: u64) -> bool {
+    let tenants = handle.series_bytes_by_tenant().await;
+    let bytes: u64 = tenants.iter().filter(|(name, _)| owner_of(name) == tenant).map(|(_, bytes)| *bytes).sum();
+    bytes <= bytes_max / PASSING_TENANT_PART
+}
 
 fn open_head(handle: &ShardHandle) -> Option<HeadStats> {
     handle.view().metrics.heads.last().map(|open| open.stats())
@@ -84,15 +148,20 @@ impl Limits {
     ) -> Result<Option<OverLimit>, SubmitError> {
         let cell = self.rooms.of(handle.shard, handle.group.term());
         let bytes_max = handle.observed().series_bytes_max.load(Ordering::Relaxed);
-        let list = async || {
-            let waited = tokio::time::timeout(UNCHECKED_TIMEOUT, self.rooms.wait_for_unchecked(handle.shard)).await;
-            waited.map_err(|_| SubmitError::Unknown { reason: "earlier writes are not stored yet".into() })?;
-            let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
-            let view = view.ok_or(SubmitError::NotLeader { leader_node: None })?;
-            let _only = self.rooms.listing.lock().await;
-            Ok(Mutex::new(stored(view, bytes_max).await))
-        };
-        let room = cell.get_or_try_init(list).await?;
+        if cell.places.get().is_none() {
+            let tenant = owner_of(part.tenant);
+            if let Ok(listed) = tokio::time::timeout(LISTING_WAIT, self.list(handle, &cell, bytes_max)).await {
+                listed?;
+            } else if left_out.is_empty()
+                && is_small(handle, tenant, bytes_max).await
+                && cell.pass(tenant, &part.defs, bytes_max)
+            {
+                return Ok(None);
+            } else {
+                self.list(handle, &cell, bytes_max).await?;
+            }
+        }
+        let room = cell.places.get().expect("the series are listed");
         let Some(head) = open_head(handle) else { return Ok(None) };
         let mut room = locked(room);
         let series = (0..).zip(&part.defs).filter(|(position, _)| !left_out.contains(position));
@@ -114,6 +183,34 @@ impl Limits {
         Ok(Some(OverLimit { limit: bytes_max, active, is_of_memory: true, ..OverLimit::default() }))
     }
 
+    /// Returns once the room has its list. A task makes it, or each write that times out would begin another one.
+    async fn list(&self, handle: &ShardHandle, room: &SharedRoom, bytes_max: u64) -> Result<(), SubmitError> {
+        let lister = room.lister.clone().lock_owned().await;
+        if room.places.get().is_some() {
+            return Ok(());
+        }
+        let unchecked = self.rooms.wait_for_unchecked(handle.shard);
+        let (context, listing, handle, room) =
+            (self.context.clone(), self.rooms.listing.clone(), handle.clone(), room.clone());
+        let task = tokio::spawn(async move {
+            let _lister = lister;
+            let waited = tokio::time::timeout(UNCHECKED_TIMEOUT, unchecked).await;
+            waited.map_err(|_| SubmitError::Unknown { reason: "earlier writes are not stored yet".into() })?;
+            let term = handle.group.term();
+            let view = context.confirmed_views(&[handle.shard]).await.0.pop();
+            let view = view.ok_or(SubmitError::NotLeader { leader_node: None })?;
+            let _only = listing.lock().await;
+            if handle.group.term() != term {
+                return Err(SubmitError::NotLeader { leader_node: None });
+            }
+            let head = view.metrics.heads.last().map(|open| open.stats());
+            let places = stored(view).await;
+            room.open(places, head, bytes_max);
+            Ok::<(), SubmitError>(())
+        });
+        task.await.map_err(|error| SubmitError::Unknown { reason: format!("list the active series: {error}") })?
+    }
+
     /// Forgets series that have ended, and the lists that are not needed any more.
     pub(super) fn prune_rooms(&self) {
         let handles = self.context.handles();
@@ -127,7 +224,7 @@ impl Limits {
             let mut active_bytes = 0;
             if let Some(head) = open_head(handle)
                 && let Some(cell) = self.rooms.find(handle.shard)
-                && let Some(room) = cell.get()
+                && let Some(room) = cell.places.get()
             {
                 let mut room = locked(room);
                 room.prune(&head, handle.observed().series_bytes_max.load(Ordering::Relaxed), minute());
@@ -144,7 +241,7 @@ impl Limits {
         for handle in led {
             report.capacity += handle.observed().series_bytes_max.load(Ordering::Relaxed);
             let cell = self.rooms.find(handle.shard).unwrap_or_default();
-            let listed = cell.get().map(|room| locked(room).bytes_by_tenant());
+            let listed = cell.places.get().map(|room| locked(room).bytes_by_tenant());
             let tenants = match listed {
                 Some(tenants) => tenants,
                 None => handle.series_bytes_by_tenant().await,
@@ -168,9 +265,9 @@ impl Rooms {
         (!shards.contains_key(&shard)).then(|| locked(&self.unchecked).entry(shard).or_default().subscribe())
     }
 
-    async fn wait_for_unchecked(&self, shard: u32) {
+    fn wait_for_unchecked(&self, shard: u32) -> impl Future<Output = ()> + Send + use<> {
         let unchecked = locked(&self.unchecked).entry(shard).or_default().clone();
-        unchecked.closed().await;
+        async move { unchecked.closed().await }
     }
 
     fn of(&self, shard: u32, term: u64) -> SharedRoom {
@@ -184,14 +281,11 @@ impl Rooms {
 }
 
 /// The series that a shard has stored lately.
-async fn stored(view: Arc<ShardView>, bytes_max: u64) -> Places {
+async fn stored(view: Arc<ShardView>) -> Places {
     let listing = tokio::task::spawn_blocking(move || {
         let mut places = Places::default();
         if let Err(error) = add_stored(&view.metrics, &mut places) {
             warn!(shard = view.shard, %error, "the active series of a shard cannot all be listed");
-        }
-        if let Some(open) = view.metrics.heads.last() {
-            places.take_over(&open.stats(), bytes_max);
         }
         places
     });
@@ -216,6 +310,20 @@ fn add_stored(view: &MetricsView, places: &mut Places) -> tsdb::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn few_series_pass_a_listing_and_join_its_list() {
+        let room = Room::default();
+        let labels = trine_store::model::Labels::from_pairs([("__name__", "up")]).unwrap();
+        let key = labels.as_bytes();
+        let bytes_max = 2 * (USUAL_SERIES_BYTES + key.len() as u64) * PASSING_TENANT_PART;
+        let pass = |tenant: &str, hash: u64| room.pass(tenant, &[DefRef { hash, key }], bytes_max);
+        assert_eq!([1, 2, 3, 1].map(|hash| pass("a", hash)), [true, true, false, true]);
+        assert_eq!((10..99_u64).filter(|hash| pass(&hash.to_string(), *hash)).count(), 14);
+        room.open(Places::default(), None, bytes_max);
+        assert_eq!(locked(room.places.get().unwrap()).count(), 16);
+        assert!(!pass("b", 4));
+    }
 
     #[test]
     fn a_listing_waits_for_unchecked_parts_and_no_later_one_passes() {
