@@ -65,6 +65,7 @@ fn alerts_go_on_while_their_group_waits_for_a_place() {
     let mut play = Play::start(1);
     play.node.world().evaluation_ms = 10 * MINUTE;
     assert_eq!(play.pass(9 * MINUTE), 1);
+    assert_eq!(play.pass(2 * MINUTE), 1, "the late evaluation ends no alert");
 }
 
 #[test]
