@@ -22,7 +22,7 @@ pub(crate) use known::Known;
 
 use drained::Drained;
 
-use crate::context::NodeContext;
+use crate::context::{NodeContext, Presence};
 use crate::gossip::Peer;
 use crate::host::clock::unix_ms;
 use crate::jobs::{Failure, Job, JobSpec, Jobs};
@@ -34,6 +34,9 @@ const ASK_EVERY: Duration = Duration::from_secs(10);
 const ASK_OFTEN: Duration = Duration::from_secs(1);
 /// Changes of the metadata and of the living nodes within this time are looked at together.
 const CALM: Duration = Duration::from_millis(100);
+/// Gossip takes an overloaded node for dead after a stall of a second. Its leaders stay planned there for so long.
+/// The shards of a node that is really dead elect other leaders without the plan.
+const LAPSE_MAX: Duration = Duration::from_secs(10);
 
 /// Starts the balancer. Followers run it too, because they note absent nodes and limit their copies.
 pub(crate) fn start(jobs: &Jobs, context: &Arc<NodeContext>) {
@@ -100,6 +103,15 @@ pub(crate) fn able_nodes(context: &NodeContext, meta: &MetaState, now_ms: u64) -
     fast
 }
 
+/// Nodes that are to lead shards, and that have only just vanished from gossip.
+fn lapsed_leaders(meta: &MetaState, presence: &Presence, now_ms: u64) -> BTreeSet<u64> {
+    let has_lapsed = |node: &u64| {
+        let (is_alive, since) = presence.of(*node);
+        !is_alive && since < LAPSE_MAX && !meta.retiring.contains(node) && !meta.in_maintenance(*node, now_ms)
+    };
+    meta.balance.leaders.values().copied().filter(has_lapsed).collect()
+}
+
 impl Balancer {
     fn pause(&self) -> Duration {
         if self.is_busy { ASK_OFTEN } else { ASK_EVERY }
@@ -128,13 +140,18 @@ impl Balancer {
         let meta = context.meta();
         let (policy, goals, now_ms) = (policy_of(&context, &meta), Goals::default(), unix_ms());
         let situation = Situation { meta: &meta, nodes: &known.nodes, shards: &known.shards, policy, goals, now_ms };
-        let able = able_nodes(&context, &meta, now_ms);
+        let mut able = able_nodes(&context, &meta, now_ms);
+        // Nodes may have come or gone while they were asked.
+        let live_now = context.live();
+        context.presence.note(meta.nodes.keys().copied(), |node| live_now.contains_key(&node));
+        let lapsed = lapsed_leaders(&meta, &context.presence, now_ms);
+        able.extend(lapsed.iter().filter(|node| !context.is_slow(**node)));
         let Decision { mut commands, is_busy } = decide(&situation, &able);
         let may_go = |command: &Command| self.drained.may_go(&meta, command, Instant::now(), |n| live.contains_key(&n));
         commands.extend(farewell(&meta).into_iter().filter(may_go));
         // Without settings, the number of replicas comes from the nodes' files, and this node's own may be the one that differs.
         commands.retain(|command| meta.settings.is_some() || !removes_data(command));
-        self.is_busy = is_busy;
+        self.is_busy = is_busy || !lapsed.is_empty();
         let mut outcome = Ok(());
         for command in commands {
             info!(?command, "placing replicas and leaders");
@@ -195,4 +212,20 @@ pub(crate) fn move_rate(meta: &MetaState) -> Option<u64> {
 pub(crate) fn vote_patience(meta: &MetaState) -> Duration {
     let settle_ms = meta.settings.as_ref().map(|table| table.rows.get(None, Setting::BalanceSettle));
     Duration::from_millis(settle_ms.unwrap_or_else(|| Policy::default().settle_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_short_lapse_of_gossip_keeps_the_planned_leaders() {
+        let (mut meta, presence) = (MetaState::default(), Presence::default());
+        meta.balance.leaders = [(0, 1), (1, 2), (2, 3)].into();
+        meta.retiring.insert(3);
+        presence.note(1..=4, |node| node == 1);
+        assert_eq!(lapsed_leaders(&meta, &presence, 0), [2].into());
+        tokio::time::advance(LAPSE_MAX).await;
+        assert_eq!(lapsed_leaders(&meta, &presence, 0), [].into());
+    }
 }

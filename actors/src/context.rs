@@ -44,7 +44,7 @@ use crate::shard::{Fetches, Pool, SealCounts, ShardHandle};
 
 pub(crate) use commands::COMMAND_PATIENCE;
 use leaders::LeaderHints;
-use presence::Presence;
+pub(crate) use presence::Presence;
 use progress::BootProgress;
 pub use progress::Replayed;
 pub(crate) use progress::size;
