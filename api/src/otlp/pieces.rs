@@ -121,8 +121,8 @@ pub(super) async fn store<M: protobuf::Export, T: Outcome, F: Future<Output = Re
     for piece in pieces.iter() {
         let mut held = held.beside();
         held.decode(weigh::protobuf_bytes(&piece)?).await?;
-        // Data points lie below the levels that are weighed.
-        if M::HAS_POINTS && piece.len() >= COUNTED_BYTES_MIN {
+        // Data points and nested values lie below the levels that are weighed. One huge record may hold millions.
+        if piece.len() > WHOLE_BYTES_MAX || (M::HAS_POINTS && piece.len() >= COUNTED_BYTES_MIN) {
             let messages = protobuf::count_messages::<M>(&piece)?;
             held.decode_leniently(messages.saturating_mul(POINT_MESSAGE_BYTES)).await?;
         }
@@ -217,6 +217,7 @@ const RUNS_PER_CHARGE: usize = 256;
 
 #[cfg(test)]
 mod tests {
+    use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
     use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
     use opentelemetry_proto::tonic::resource::v1::Resource;
@@ -265,6 +266,23 @@ mod tests {
             assert_eq!(decoded.len(), pieces_count, "{spans:?}");
             assert_eq!(facts(decoded.into_iter()), facts([whole].into_iter()));
         }
+    }
+
+    impl Outcome for () {
+        fn add(&mut self, (): Self) {}
+    }
+
+    #[tokio::test]
+    async fn a_record_with_millions_of_nested_values_is_refused_before_it_is_decoded() {
+        // From the inside: array value, body, record, scope and resource.
+        let body = [5, 5, 2, 2, 1].into_iter().fold([0x0a, 0].repeat(3 << 20), |inner, number: u8| {
+            let mut outer = vec![number << 3 | 2];
+            put_bytes(&mut outer, &inner);
+            outer
+        });
+        let held = Budget::new(32 << 20).take(0).unwrap();
+        let refused = store(body.into(), held, |_: Export<ExportLogsServiceRequest>, _| async { Ok(()) }).await;
+        assert!(matches!(refused, Err(ApiError::TooLarge(_))), "{refused:?}");
     }
 
     #[test]
