@@ -29,6 +29,8 @@ pub struct Shares {
     pub heads_soft: u64,
     /// The same in open and sealing heads before writes are refused.
     pub heads_hard: u64,
+    /// The same before committed entries wait. It is higher, because small tenants' writes are admitted beyond `heads_hard`.
+    pub heads_applied: u64,
     /// Labels and indexes of the seals that are being written.
     pub seals: u64,
     /// Tables and buffers of the compactions that are running.
@@ -87,6 +89,7 @@ impl Shares {
             series: budget_bytes / 10 * 3,
             heads_soft: budget_bytes / 5,
             heads_hard: budget_bytes / 5 * 2,
+            heads_applied: budget_bytes / 2,
             seals: budget_bytes / 10,
             compaction: budget_bytes / 8,
             // Two seconds of all that a node can take: whoever is further behind is served from the disk.
@@ -375,6 +378,15 @@ mod tests {
         let before = tokio::time::Instant::now();
         b.heads_may_grow(max).await;
         assert_eq!(before.elapsed(), SHRINKING_PATIENCE);
+    }
+
+    #[tokio::test]
+    async fn a_write_that_the_reserve_admits_is_applied_during_a_seal() {
+        let budget = Arc::new(Budget::new(1 << 30));
+        let _seal = budget.shrinking();
+        budget.heads_changed(0, budget.shares.heads_hard + budget.shares.inflight);
+        assert!(budget.admit_part(|| "small", 1 << 10) && !budget.admit_part(|| "large", 9 << 20));
+        assert!(futures::poll!(std::pin::pin!(budget.heads_may_grow(budget.shares.heads_applied))).is_ready());
     }
 
     #[test]

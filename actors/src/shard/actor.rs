@@ -76,7 +76,7 @@ pub struct ShardActor {
     /// Senders that tell waiting callers once nothing is being written.
     pub(super) waiting: Vec<oneshot::Sender<()>>,
     /// Bytes of sealing heads, by seal.
-    sealing_bytes: VecDeque<u64>,
+    sealing_bytes: VecDeque<SealingBytes>,
     accounted_bytes: u64,
     accounted_series_bytes: u64,
     pub(super) freezes: Freezes,
@@ -104,6 +104,15 @@ pub(super) struct ActorParts {
     pub(super) leader_blocks: Arc<LeaderBlocks>,
     pub(super) sealed: watch::Sender<u64>,
     pub(super) failed: watch::Sender<Option<Failed>>,
+}
+
+/// The memory that a closed head holds beyond its successor.
+#[derive(Debug)]
+struct SealingBytes {
+    all: u64,
+    /// Series that the successor has not taken over. They stay in the share of series until the seal ends.
+    /// Counted as facts, they would seal all other heads at once, and stop all writes.
+    series: u64,
 }
 
 impl ShardActor {
@@ -169,10 +178,12 @@ impl ShardActor {
         self.observed.head_facts.store(self.state.head_facts(), Ordering::Relaxed);
         self.observed.level.store(self.state.level().number(), Ordering::Relaxed);
         self.observed.generator.store(Arc::new(self.state.generator().status()));
-        let now = head + self.sealing_bytes.iter().sum::<u64>();
+        let now = head + self.sealing_bytes.iter().map(|bytes| bytes.all).sum::<u64>();
         self.budget.heads_changed(self.accounted_bytes, now);
         self.accounted_bytes = now;
-        let series = if self.state.level() >= Level::THIRD { self.state.metrics.stats().series_bytes } else { 0 };
+        let sealing: u64 = self.sealing_bytes.iter().map(|bytes| bytes.series).sum();
+        let series =
+            if self.state.level() >= Level::THIRD { self.state.metrics.stats().series_bytes + sealing } else { 0 };
         self.budget.series_changed(std::mem::replace(&mut self.accounted_series_bytes, series), series);
     }
 
@@ -235,7 +246,10 @@ impl ShardActor {
                 Ok(EntryReply::Noted)
             }
             Ok(Applied::Sealed(job)) => {
-                self.sealing_bytes.push_back(head_bytes.saturating_sub(self.state.head_bytes()));
+                self.sealing_bytes.push_back(SealingBytes {
+                    all: head_bytes.saturating_sub(self.state.head_bytes()),
+                    series: job.metrics.stats().series_bytes.saturating_sub(self.state.metrics.stats().series_bytes),
+                });
                 self.sealing_at.push_back(position.index);
                 self.freezes.forget(job.only);
                 self.seals.push_back(job);

@@ -94,7 +94,7 @@ impl Machine for ShardMachine {
         // A leader refuses writes when heads have no room; what was committed long ago, or elsewhere, can only wait.
         let shares = &self.budget.shares;
         let is_replay = !self.joined.load(Ordering::Relaxed);
-        let bytes_max = if is_replay { shares.heads_replay } else { shares.heads_hard };
+        let bytes_max = if is_replay { shares.heads_replay } else { shares.heads_applied };
         self.budget.heads_may_grow(bytes_max).await;
         let bytes: usize = batch.iter().map(Committed::payload_bytes).sum();
         self.replayed.fetch_add(bytes as u64, Ordering::Relaxed);

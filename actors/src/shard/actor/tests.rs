@@ -6,7 +6,7 @@ use trine_raft::{GroupStatus, NodeId, ReplicaId};
 use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_expire, encode_raise, encode_seal};
 use trine_store::limits::Cutoffs;
 use trine_store::model::{Labels, Signal};
-use trine_store::part::{PartRef, RowsPartBuilder};
+use trine_store::part::{MetricsPartBuilder, PartRef, RowsPartBuilder};
 use trine_store::shard::{BLOCKS_DIR, CompactRequest, ProposerTable, ShardConfig, read_manifest, write_manifest};
 
 use super::*;
@@ -83,10 +83,13 @@ impl Driven {
         let mut part = RowsPartBuilder::new(Signal::Logs, "t");
         let stream = part.stream(1, Labels::from_pairs([("app", "a")]).unwrap().as_bytes());
         part.row(stream, self.index as i64 + 1, line, std::iter::empty());
-        let part = part.finish();
+        self.write_part(&part.finish()).await;
+    }
+
+    async fn write_part(&mut self, part: &[u8]) {
         let mut table = ProposerTable::new(self.index + 1);
         let mut entry = WriteEntryBuilder::new(table.id(), table.len());
-        table.add(&mut entry, &PartRef::decode(&part).unwrap()).unwrap();
+        table.add(&mut entry, &PartRef::decode(part).unwrap()).unwrap();
         self.apply(entry.finish()).await;
     }
 
@@ -225,6 +228,30 @@ fn a_follower_compresses_its_lines_once_it_leads_or_memory_is_short() {
             shard.until("the tail is frozen", |actor| actor.state.logs.stats().bytes < (1 << 20)).await;
             assert!(shard.holds(|actor| actor.freezes.jobs.iter().sum::<u64>() == 1).await);
         }
+    });
+}
+
+#[test]
+fn a_seal_that_drops_ended_series_adds_no_pressure() {
+    actix::System::new().block_on(async {
+        let mut shard = Driven::start();
+        shard.apply(encode_raise(Level::THIRD)).await;
+        let mut part = MetricsPartBuilder::new("t");
+        for pod in 0..500_u32 {
+            let labels = Labels::from_pairs([("__name__", "up"), ("pod", &pod.to_string())]).unwrap();
+            let series = part.series(pod.into(), labels.as_bytes());
+            part.floats(series, [(i64::from(pod) * 60_000, 1)].into_iter());
+        }
+        shard.write_part(&part.finish()).await;
+        let budget = shard.leader_blocks.budget.clone();
+        let before = (budget.series_bytes(), budget.facts_bytes());
+        let held = shard.files.clone().acquire_owned().await.unwrap();
+        shard.apply(encode_seal(SealReason::HeadBytes)).await;
+        assert!(shard.holds(|actor| actor.state.metrics.stats().series == 0).await);
+        assert_eq!((budget.series_bytes(), budget.facts_bytes()), before);
+        drop(held);
+        shard.until("the seal ends", |actor| actor.sealing_bytes.is_empty()).await;
+        assert!(budget.series_bytes() < before.0 / 10);
     });
 }
 
