@@ -51,6 +51,8 @@ pub(crate) struct Held {
     claimed: usize,
     /// Units that the same request holds beside these.
     beside: usize,
+    /// The part of `own` from [`Self::decode_leniently`].
+    lenient: usize,
 }
 
 /// One request in the budget.
@@ -92,7 +94,7 @@ impl Budget {
     pub(crate) fn take(&self, bytes: usize) -> Result<Held, ApiError> {
         let request =
             Arc::new(Holder { claim: OnceLock::new(), waited_ms: AtomicU64::new(0), peak: AtomicUsize::new(0) });
-        let mut held = Held { budget: self.clone(), request, own: 0, claimed: 0, beside: 0 };
+        let mut held = Held { budget: self.clone(), request, own: 0, claimed: 0, beside: 0, lenient: 0 };
         held.grow(bytes)?;
         Ok(held)
     }
@@ -143,7 +145,8 @@ impl Held {
 
     /// Nothing yet, for a part of the same request that ends earlier.
     pub(crate) fn beside(&self) -> Self {
-        Self { budget: self.budget.clone(), request: self.request.clone(), own: 0, claimed: 0, beside: self.units() }
+        let (budget, request) = (self.budget.clone(), self.request.clone());
+        Self { budget, request, own: 0, claimed: 0, beside: self.units(), lenient: 0 }
     }
 
     /// Returns the refusal once a smaller tenant needs the room.
@@ -155,10 +158,10 @@ impl Held {
 
     /// Takes `bytes` more, for what a body decodes to.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), ApiError> {
-        let units = units_of(bytes);
-        if self.units() + units > self.budget.units_max {
-            return Err(self.budget.too_large());
-        }
+        // A lenient charge gives way, so that it never makes a request too large.
+        let excess = (self.units() + units_of(bytes)).saturating_sub(self.budget.units_max);
+        self.lenient = self.lenient.checked_sub(excess).ok_or_else(|| self.budget.too_large())?;
+        let units = units_of(bytes) - excess;
         if units == 0 || self.try_unclaimed(units) {
             return Ok(());
         }
@@ -185,7 +188,10 @@ impl Held {
     pub(crate) async fn decode_leniently(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.budget.check(bytes / NODE_BUDGETS)?;
         let left_bytes = self.budget.units_max.saturating_sub(self.units()) * UNIT_BYTES;
-        self.decode(bytes.min(left_bytes / 4)).await
+        let bytes = bytes.min(left_bytes / 4);
+        self.decode(bytes).await?;
+        self.lenient += units_of(bytes);
+        Ok(())
     }
 
     /// Waits up to [`ROOM_TIMEOUT`] in all for room that leaves `spare` units, or as many as a request of this size can leave.
@@ -292,6 +298,16 @@ mod tests {
         }
         drop(body);
         assert_eq!(budget.peaks_bytes(), 40 * UNIT_BYTES as u64);
+    }
+
+    #[tokio::test]
+    async fn a_lenient_charge_leaves_the_whole_budget_to_its_request() {
+        let budget = Budget::new(100 * UNIT_BYTES);
+        let mut held = budget.take(20 * UNIT_BYTES).unwrap();
+        held.decode_leniently(50 * UNIT_BYTES).await.unwrap();
+        (0..8).for_each(|_| held.grow(10 * UNIT_BYTES).unwrap());
+        assert_eq!(budget.used_bytes(), 100 * UNIT_BYTES);
+        assert!(matches!(held.grow(1), Err(ApiError::TooLarge(_))));
     }
 
     #[test]
