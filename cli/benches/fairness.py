@@ -17,6 +17,7 @@ import sys
 import tempfile
 import threading
 import time
+import urllib.request
 from collections.abc import Iterator
 
 from busy_tenant import BusyTenant, Client
@@ -27,6 +28,7 @@ EXAMPLE = "example: fairness.py --node ./trine --alertmanager /usr/bin/prometheu
 INTERVAL_S = 5
 # Span metrics are written every 15 s.
 SETTLE_S = 35
+PROBE = "probe-"
 
 
 def repeat(clients: list[Client], seconds: float, wait_s: float) -> int:
@@ -79,6 +81,19 @@ def start_alertmanager(binary: str, work: pathlib.Path, notified: dict[str, floa
         yield f"http://{address}"
 
 
+def probe_alertmanager(url: str, notified: dict[str, float], delays: list[float]) -> None:
+    """Sends alerts straight to the Alertmanager, which tells its own delay apart from Trine's. Ends with the Alertmanager."""
+    with contextlib.suppress(OSError):
+        for number in itertools.count():
+            pod, began_s = f"{PROBE}{number}", time.time()
+            body = json.dumps([{"labels": {"alertname": "Down", "pod": pod}}]).encode()
+            urllib.request.urlopen(urllib.request.Request(f"{url}/api/v2/alerts", body, {"Content-Type": "application/json"})).close()
+            while pod not in notified:
+                time.sleep(1)
+            delays.append(notified[pod] - began_s)
+            time.sleep(1)
+
+
 def measure(small: Tenant, seconds: int, notified: dict[str, float]) -> bool:
     """Prints the figures of the small tenant. Returns whether it has lost nothing."""
     series, lines, spans = itertools.count(), itertools.count(), itertools.count()
@@ -105,6 +120,7 @@ def measure(small: Tenant, seconds: int, notified: dict[str, float]) -> bool:
     began_s = time.time()
     failed = repeat(clients, seconds, 150)
     time.sleep(SETTLE_S)
+    notified = {pod: at_s for pod, at_s in notified.copy().items() if not pod.startswith(PROBE)}
     times = [at_s for one in small.result("up:sum[1d]") for at_s, _ in one["values"]]
     counts = {
         "new series": (total("count(last_over_time(started[1d]))"), next(series)),
@@ -147,7 +163,10 @@ def main() -> None:
         print(f"the load runs for {flags.minutes} minutes on the ports {list(nodes)}", file=sys.stderr)
         # In a process of their own, the busy clients do not hold the interpreter's lock against the measured ones.
         multiprocessing.get_context("fork").Process(target=repeat, args=(clients, flags.minutes * 60, 0), daemon=True).start()
+        delays: list[float] = []
+        threading.Thread(target=probe_alertmanager, args=(url, notified, delays), daemon=True).start()
         is_whole = measure(small, flags.minutes * 60, notified)
+        print(f"max time of the Alertmanager alone: {max(delays, default=0):.1f} s")
         print("peak MiB of the nodes:", *(f"{node.peak_mib():.0f}" for node in nodes.values()))
         pages = b"".join(must(small.get("/metrics")) for _ in nodes).decode()
         print("times that each node turned slow:", *re.findall(r"(?m)^trine_node_slow_total (\S+)", pages))
