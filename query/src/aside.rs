@@ -19,8 +19,10 @@ use crate::scatter::QueryContext;
 use crate::slots::check_turn;
 use crate::stop::off_thread;
 
-/// Data that a request may handle on a thread of the runtime. They take a few ms.
+/// Data that a request may handle on a thread of the runtime. Frames of small series take tens of ms.
 pub const INLINE_BYTES_MAX: u64 = 1 << 20;
+/// The same while others want the cores. The runtime polls dozens of requests in a row before it looks at its sockets.
+const CONTENDED_BYTES_MAX: u64 = 64 << 10;
 
 thread_local! {
     /// The state of the request that this thread polls right now. A `Context` has no room for it.
@@ -86,6 +88,10 @@ async fn add(ctx: Option<&QueryContext>, bytes: u64) {
     let must_move = |weight: &mut Option<Weight>| {
         let Some(weight) = weight else { return false };
         weight.bytes = weight.bytes.saturating_add(bytes);
+        let is_medium = (CONTENDED_BYTES_MAX + 1..=INLINE_BYTES_MAX).contains(&weight.bytes);
+        if is_medium && ctx.is_some_and(|ctx| ctx.slots.is_contended()) {
+            weight.bytes = u64::MAX;
+        }
         let is_large = weight.bytes > INLINE_BYTES_MAX;
         if is_large && ctx.is_some() {
             // A poll that has begun without a turn must end, so that the next one gets it.
@@ -192,6 +198,7 @@ mod tests {
 
     use super::*;
     use crate::memory::Account;
+    use crate::slots::Slots;
 
     fn context(timeout_s: u64) -> QueryContext {
         QueryContext::new("t".into(), Instant::now() + Duration::from_secs(timeout_s), Account::unbounded())
@@ -212,6 +219,19 @@ mod tests {
             let is_inline: Vec<bool> = threads.await.iter().map(|id| *id == current().id()).collect();
             assert_eq!(is_inline, [true, false, false]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_medium_request_leaves_the_runtime_of_a_shared_node() {
+        let ctx = QueryContext { slots: Slots::new(2), ..context(60) };
+        let _others = ["a", "b"].map(|tenant| ctx.slots.free_slot(&tenant.into(), &ctx.memory).unwrap());
+        let threads = run(Box::pin(async move {
+            weigh(&ctx, CONTENDED_BYTES_MAX).await.unwrap();
+            let small = current().id();
+            weigh(&ctx, 1).await.unwrap();
+            [small, current().id()]
+        }));
+        assert_eq!(threads.await.map(|id| id == current().id()), [true, false]);
     }
 
     #[tokio::test]

@@ -163,6 +163,11 @@ impl Slots {
         state.queue.is_shared(ignored, now)
     }
 
+    /// Whether jobs wait for a slot, or the node is shared.
+    pub(crate) fn is_contended(&self) -> bool {
+        self.0.is_crowded.load(Ordering::Relaxed) || self.is_shared(None)
+    }
+
     /// Whether the rules of a tenant have lately used much time in the slots.
     pub fn has_busy_rules(&self, tenant: &Arc<str>) -> bool {
         let (state, now) = self.lock();
