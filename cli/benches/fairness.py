@@ -87,7 +87,8 @@ def probe_alertmanager(url: str, notified: dict[str, float], delays: list[float]
         for number in itertools.count():
             pod, began_s = f"{PROBE}{number}", time.time()
             body = json.dumps([{"labels": {"alertname": "Down", "pod": pod}}]).encode()
-            urllib.request.urlopen(urllib.request.Request(f"{url}/api/v2/alerts", body, {"Content-Type": "application/json"})).close()
+            request = urllib.request.Request(f"{url}/api/v2/alerts", body, {"Content-Type": "application/json"})
+            urllib.request.urlopen(request).close()
             while pod not in notified:
                 time.sleep(1)
             delays.append(notified[pod] - began_s)
