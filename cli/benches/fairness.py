@@ -81,18 +81,16 @@ def start_alertmanager(binary: str, work: pathlib.Path, notified: dict[str, floa
         yield f"http://{address}"
 
 
-def probe_alertmanager(url: str, notified: dict[str, float], delays: list[float]) -> None:
-    """Sends alerts straight to the Alertmanager, which tells its own delay apart from Trine's. Ends with the Alertmanager."""
-    with contextlib.suppress(OSError):
-        for number in itertools.count():
-            pod, began_s = f"{PROBE}{number}", time.time()
-            body = json.dumps([{"labels": {"alertname": "Down", "pod": pod}}]).encode()
-            request = urllib.request.Request(f"{url}/api/v2/alerts", body, {"Content-Type": "application/json"})
-            urllib.request.urlopen(request).close()
-            while pod not in notified:
-                time.sleep(1)
-            delays.append(notified[pod] - began_s)
-            time.sleep(1)
+def probe_alertmanager(url: str, seconds: int, sent: dict[str, float]) -> None:
+    """Sends alerts straight to the Alertmanager, which tells its own delay apart from Trine's. Notes the time of each."""
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        pod = f"{PROBE}{len(sent)}"
+        sent[pod] = time.time()
+        body = json.dumps([{"labels": {"alertname": "Down", "pod": pod}}]).encode()
+        request = urllib.request.Request(f"{url}/api/v2/alerts", body, {"Content-Type": "application/json"})
+        urllib.request.urlopen(request).close()
+        time.sleep(2)
 
 
 def measure(small: Tenant, seconds: int, notified: dict[str, float]) -> bool:
@@ -164,10 +162,11 @@ def main() -> None:
         print(f"the load runs for {flags.minutes} minutes on the ports {list(nodes)}", file=sys.stderr)
         # In a process of their own, the busy clients do not hold the interpreter's lock against the measured ones.
         multiprocessing.get_context("fork").Process(target=repeat, args=(clients, flags.minutes * 60, 0), daemon=True).start()
-        delays: list[float] = []
-        threading.Thread(target=probe_alertmanager, args=(url, notified, delays), daemon=True).start()
+        probes: dict[str, float] = {}
+        threading.Thread(target=probe_alertmanager, args=(url, flags.minutes * 60, probes), daemon=True).start()
         is_whole = measure(small, flags.minutes * 60, notified)
-        print(f"max time of the Alertmanager alone: {max(delays, default=0):.1f} s")
+        delay_s = max(notified.get(pod, float("inf")) - sent_s for pod, sent_s in probes.items())
+        print(f"max time of the Alertmanager alone: {delay_s:.1f} s")
         print("peak MiB of the nodes:", *(f"{node.peak_mib():.0f}" for node in nodes.values()))
         pages = b"".join(must(small.get("/metrics")) for _ in nodes).decode()
         print("times that each node turned slow:", *re.findall(r"(?m)^trine_node_slow_total (\S+)", pages))
