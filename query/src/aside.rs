@@ -2,7 +2,7 @@
 //!
 //! A request decodes, merges, sorts, renders and drops its data between its awaits, and nothing tells its size beforehand. So
 //! [`run`] polls it in place, and [`weigh`] counts its data on arrival. From [`INLINE_BYTES_MAX`] on, each poll is one
-//! [`off_thread`]. A request that waits holds no thread.
+//! [`off_thread`]. The limit is lower on a contended node. A request that waits holds no thread.
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
