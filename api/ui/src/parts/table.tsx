@@ -31,7 +31,7 @@ export function Table<T>({ rows, columns, empty = 'None.', first = 100, keyOf }:
         <thead>
           <tr>
             {columns.map(({ name, look }) => (
-              <th key={name} class={look}>
+              <th key={name} scope="col" class={look}>
                 {name}
               </th>
             ))}
