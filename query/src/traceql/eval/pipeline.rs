@@ -261,36 +261,42 @@ fn run(steps: &[Step], trace: &Trace, mut groups: Vec<Group>) -> Result<Vec<Grou
     Ok(groups)
 }
 
-/// Spans of `input` that the expression yields.
+/// Spans of `input` that the expression yields. It recurses once for each operator, so helpers keep its frame small.
 fn apply_set(set: &Set, trace: &Trace, input: &Group) -> Result<Vec<usize>> {
     match set {
         Set::Filter(None) => Ok(input.spans.clone()),
-        Set::Filter(Some(condition)) => {
-            let mut out = Vec::new();
-            for &i in &input.spans {
-                trace.check(i)?;
-                if condition.holds(at(trace, i))? {
-                    out.push(i);
-                }
-            }
-            Ok(out)
-        }
-        Set::Pipeline(steps) => Ok(merged(run(steps, trace, vec![input.clone()])?).spans),
+        Set::Filter(Some(condition)) => matching(condition, trace, &input.spans),
+        Set::Pipeline(steps) => run(steps, trace, vec![input.clone()]).map(|groups| merged(groups).spans),
         Set::Op { op, left, right } => {
-            let (left, right) = (apply_set(left, trace, input)?, apply_set(right, trace, input)?);
-            if *op == SpansetOp::And && (left.is_empty() || right.is_empty()) {
-                return Ok(Vec::new());
-            }
-            trace.check(0)?;
-            let left = to_mask(trace, &left);
-            let mut out = to_mask(trace, &right);
-            match op {
-                SpansetOp::And | SpansetOp::Or => out.add(&left),
-                SpansetOp::Relation(relation, form) => out = related(&trace.tree, *relation, *form, &left, &out),
-            }
-            Ok(out.iter().map(|i| i as usize).collect())
+            let left = apply_set(left, trace, input)?;
+            apply_set(right, trace, input).and_then(|right| combined(*op, trace, &left, &right))
         }
     }
+}
+
+fn matching(condition: &Condition, trace: &Trace, spans: &[usize]) -> Result<Vec<usize>> {
+    let mut out = Vec::new();
+    for &i in spans {
+        trace.check(i)?;
+        if condition.holds(at(trace, i))? {
+            out.push(i);
+        }
+    }
+    Ok(out)
+}
+
+fn combined(op: SpansetOp, trace: &Trace, left: &[usize], right: &[usize]) -> Result<Vec<usize>> {
+    if op == SpansetOp::And && (left.is_empty() || right.is_empty()) {
+        return Ok(Vec::new());
+    }
+    trace.check(0)?;
+    let left = to_mask(trace, left);
+    let mut out = to_mask(trace, right);
+    match op {
+        SpansetOp::And | SpansetOp::Or => out.add(&left),
+        SpansetOp::Relation(relation, form) => out = related(&trace.tree, relation, form, &left, &out),
+    }
+    Ok(out.iter().map(|i| i as usize).collect())
 }
 
 fn to_mask(trace: &Trace, spans: &[usize]) -> Mask {
