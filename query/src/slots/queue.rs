@@ -38,6 +38,13 @@ pub(super) struct Owner {
     pub(super) is_rules: bool,
 }
 
+impl Owner {
+    /// Whether it is a tenant. Trine's own work has names such as `<keep>`, which no tenant can have.
+    fn is_tenant(&self) -> bool {
+        !self.tenant.starts_with('<')
+    }
+}
+
 /// The kinds of seats. Rules and queries each have their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Seat {
@@ -277,14 +284,15 @@ impl<T> Queue<T> {
 
     /// Whether several tenants are busy. One alone is never braked.
     pub(super) fn has_busy_tenants(&self, now: Duration) -> bool {
-        self.groups.len() > 1 && self.groups.iter().filter(|group| group.is_busy(now)).nth(1).is_some()
+        let mut busy = self.groups.iter().filter(|group| group.owner.is_tenant() && group.is_busy(now));
+        self.groups.len() > 1 && busy.nth(1).is_some()
     }
 
     /// Whether several tenants are present.
     pub(super) fn is_shared(&self, ignored: Option<&str>, now: Duration) -> bool {
         let idle = self.idle.iter().filter(|(_, recent)| now < recent.since + PRESENT).map(|(owner, _)| owner);
         let all = self.groups.iter().map(|group| &group.owner).chain(idle);
-        let mut owners = all.filter(|owner| !owner.is_rules || ignored != Some(&*owner.tenant));
+        let mut owners = all.filter(|owner| owner.is_tenant() && (!owner.is_rules || ignored != Some(&*owner.tenant)));
         owners.next().is_some_and(|first| owners.any(|other| other.tenant != first.tenant))
     }
 

@@ -153,6 +153,13 @@ fn a_tenant_counts_for_a_while_after_its_last_job() {
 }
 
 #[test]
+fn a_tenant_beside_background_work_is_alone() {
+    let mut node = Node::with(&[("a", 1), ("<keep>", 1), ("<background>", 1)]);
+    node.pass(100);
+    assert_eq!((node.queue.is_shared(None, node.now), node.queue.has_busy_tenants(node.now)), (false, false));
+}
+
+#[test]
 fn a_full_queue_refuses_its_largest_tenant() {
     let mut node = Node::with(&[("a", 3), ("b", 1 + 28), ("a", 99)]);
     let last = node.enter("a");
