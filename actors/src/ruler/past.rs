@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trine_query::rules::evaluate::{PlannedGroup, Surroundings};
-use trine_query::rules::group::{Group, Kind, Language};
+use trine_query::rules::group::{Group, Language, Rule};
 use trine_query::rules::past::report::Report;
 use trine_query::rules::past::{Client, Past, PastGroup, Purpose, Recorded};
 use trine_store::fair::{self, Claim, Limit};
@@ -127,15 +127,10 @@ impl Ruler {
         place.hold_or_refuse()?;
         let PastRules { start_ms, end_ms, .. } = rules;
         // An alert that fires at the start has pended before.
-        let kinds = rules.groups.iter().flat_map(|group| &group.rules).map(|rule| &rule.kind);
-        let pends_ms = |kind: &Kind| match kind {
-            Kind::Record(_) => 0,
-            Kind::Alert(alert) => alert.for_ms.saturating_add(alert.keep_firing_for_ms) as i64,
-        };
+        let history_ms = rules.groups.iter().flat_map(|group| &group.rules).map(Rule::history_ms).max().unwrap_or(0);
         let groups = self.past_groups(&rules);
         let interval_ms = groups.iter().map(|group| group.interval_ms).max().unwrap_or(0);
-        let before_ms = kinds.map(pends_ms).max().unwrap_or(0).saturating_add(interval_ms);
-        let mut first_ms = start_ms.saturating_sub(before_ms);
+        let mut first_ms = start_ms.saturating_sub_unsigned(history_ms).saturating_sub(interval_ms);
         let mut around = self.past_surroundings(&rules.tenant);
         let mut guard = None;
         if let Some(client) = client {

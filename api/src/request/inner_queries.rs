@@ -15,6 +15,7 @@ use trine_store::index::Matcher;
 
 use super::query_limits::{self, Asker};
 use crate::error::ApiError;
+use crate::ingest::limits::check_metrics_series;
 use crate::state::Api;
 
 impl Api {
@@ -81,6 +82,10 @@ impl FilterGuard for InnerQueries {
     fn samples_and_series_max(&self, tenant: &str) -> (u64, u64) {
         let limits = self.api.limits_of(tenant);
         (limits.metrics_query_samples, limits.logs_query_series)
+    }
+
+    fn check_series_read(&self, tenant: &str, series: u64) -> Result<()> {
+        check_metrics_series(&self.api, tenant, series).map_err(refused)
     }
 
     fn admit<'a>(

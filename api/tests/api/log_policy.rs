@@ -317,3 +317,18 @@ async fn a_preview_has_the_limits_of_a_query() {
     assert!(long.text().contains("err-mimir-max-total-query-length"), "{}", long.text());
     assert!(allowed.status == 200 && allowed.text().contains("report"), "{}", allowed.text());
 }
+
+#[tokio::test]
+async fn the_limit_of_bytes_includes_the_history_that_a_previewed_alert_needs() {
+    let client = client(LogPolicy::default(), TenantLimits { logs_query_bytes: 100, ..TenantLimits::default() });
+    push(&client, &[(json!({"app": "a"}), &[entry(120, &"x".repeat(200), json!({}))])]).await;
+    let preview = async |key: &str, time: &str| {
+        let rule = json!({"alert": "A", "expr": r#"rate({app="a"}[1m])"#, key: time});
+        let path = format!("/trine/v1/backtest?language=logql&start_unix_ms={}", (now_ns() - MINUTE_NS) / 1_000_000);
+        client.post(&path, &JSON, json!({"groups": [{"name": "g", "rules": [rule]}]}).to_string()).await
+    };
+    assert_eq!(preview("for", "5m").await.status, 200);
+    for key in ["for", "keep_firing_for"] {
+        assert_refused(&preview(key, "3h").await, &["would read too many bytes"]);
+    }
+}

@@ -337,7 +337,7 @@ impl PlannedGroup {
             let mut out = Vec::with_capacity(found.len());
             let mut bytes = 0;
             for element in found {
-                if is_live {
+                if is_live || queries.runtime.is_some() {
                     stop.check()?;
                 }
                 let one = texts.expand(&element, &queries);

@@ -41,7 +41,10 @@ pub(super) async fn evaluate(
     match language {
         Language::PromQl => {
             let query = InstantQuery { query: expr.to_owned(), time_ms, lookback_ms: LOOKBACK_MS_DEFAULT, limit: 0 };
-            match promql::instant_within(&scatter, ctx, &query, samples_max).await?.value {
+            let answer = promql::instant_within(&scatter, ctx, &query, samples_max).await?;
+            // A template's query is not known before its expansion, so no earlier check has seen it.
+            overlay.check_series_read(&ctx.tenant, answer.stats.series)?;
+            match answer.value {
                 Value::Scalar(_, value) => Ok(scalar(value)),
                 Value::Vector(samples) => Ok(samples
                     .into_iter()

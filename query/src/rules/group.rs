@@ -72,6 +72,14 @@ impl Rule {
             Kind::Alert(alert) => &alert.name,
         }
     }
+
+    /// Time in ms for which earlier results decide whether its alerts fire.
+    pub fn history_ms(&self) -> u64 {
+        match &self.kind {
+            Kind::Record(_) => 0,
+            Kind::Alert(alert) => alert.for_ms.saturating_add(alert.keep_firing_for_ms),
+        }
+    }
 }
 
 /// Departures from the format that are allowed in a file.

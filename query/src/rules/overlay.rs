@@ -38,6 +38,9 @@ pub trait FilterGuard: Send + Sync + 'static {
     /// The tenant's own limits on the samples of a PromQL query and on the series of a LogQL result; 0 for none.
     fn samples_and_series_max(&self, tenant: &str) -> (u64, u64);
 
+    /// Refuses a PromQL query that has read more series than the tenant may.
+    fn check_series_read(&self, tenant: &str, series: u64) -> Result<()>;
+
     /// Refuses queries that their own routes would refuse. Returns the limits that the engines apply to them.
     fn admit<'a>(
         &'a self,
@@ -94,6 +97,11 @@ impl Overlay {
         let stricter = |own: u64, live: u64| if own == 0 { live } else { own.min(live) };
         let live = SeriesLimit::default();
         (stricter(samples, SAMPLES_MAX), SeriesLimit { max: stricter(series, live.max as u64) as usize, ..live })
+    }
+
+    /// See [`FilterGuard::check_series_read`].
+    pub(super) fn check_series_read(&self, tenant: &str, series: u64) -> Result<()> {
+        self.guard.as_ref().map_or(Ok(()), |guard| guard.check_series_read(tenant, series))
     }
 
     /// Adds samples. The first sample of a time stays, unless it is a stale marker.

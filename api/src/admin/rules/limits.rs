@@ -1,6 +1,6 @@
 //! Applies a tenant's limits for queries to rules over a past time.
 use trine_query::promql::{LOOKBACK_MS_DEFAULT, format_duration_ms};
-use trine_query::rules::group::{Group, Language};
+use trine_query::rules::group::{Group, Language, Rule};
 use trine_query::scatter::QueryContext;
 use trine_query::{logql, promql};
 
@@ -33,9 +33,15 @@ pub(super) async fn check(
             check_logs_range(asker, end_ms.saturating_sub(start_ms.max(oldest_ms)))?
         }
     };
+    if range_ms_max > 0 {
+        oldest_ms = oldest_ms.max(start_ms.saturating_sub_unsigned(range_ms_max));
+    }
+    // All rules begin early enough for the alert with the longest history.
+    let history_ms = groups.iter().flat_map(|group| &group.rules).map(Rule::history_ms).max().unwrap_or(0);
+    let first_ms = start_ms.saturating_sub_unsigned(history_ms);
     for group in groups {
         let earlier = |time_ms: i64| time_ms.max(oldest_ms).saturating_sub_unsigned(group.query_offset_ms.unwrap_or(0));
-        let times_ms = (earlier(start_ms), earlier(end_ms));
+        let times_ms = (earlier(first_ms), earlier(end_ms));
         for rule in &group.rules {
             match language {
                 Language::PromQl => check_series(asker, ctx, &rule.expr, times_ms).await?,
@@ -43,7 +49,7 @@ pub(super) async fn check(
             }
         }
     }
-    Ok(if range_ms_max == 0 { oldest_ms } else { oldest_ms.max(start_ms.saturating_sub_unsigned(range_ms_max)) })
+    Ok(oldest_ms)
 }
 
 /// Returns the limit; 0 for none. The node's own limit protects single queries, and each stretch is one.

@@ -32,6 +32,14 @@ async fn preview_with(http: &Http, params: &str, interval: &str, expr: &str) -> 
     serde_json::from_str(text.lines().last().unwrap()).unwrap()
 }
 
+/// Sets a limit of the default tenant to 5.
+async fn set_limit(http: &Http, limit: &str) {
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let change = json!({"tenant": "default", "settings": {limit: "5"}});
+    let request = client.patch(format!("{}/admin/v1/settings", http.base())).json(&change);
+    request.send().await.unwrap().error_for_status().unwrap();
+}
+
 #[tokio::test]
 async fn a_preview_with_more_points_than_its_memory_is_answered() {
     // A query may take 26 MiB, and the points have 44 MiB.
@@ -75,7 +83,6 @@ async fn a_preview_obeys_its_tenants_limits_of_samples_and_series() {
     let stream = |n: u32| json!({"stream": {"app": "a", "n": n.to_string()}, "values": [[time_ns, "line"]]});
     let body = json!({"streams": Vec::from_iter((0..20).map(stream))});
     data::post(http, "/loki/api/v1/push", JSON, body.to_string().into()).await;
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
     for (language, expr, limit, refusal) in [
         ("promql", "last_over_time(m[1h])", "metrics.max_samples_per_query", "too many samples"),
         ("logql", r#"count_over_time({app="a"}[1h])"#, "logs.max_query_series", "maximum number of series (5)"),
@@ -84,9 +91,7 @@ async fn a_preview_obeys_its_tenants_limits_of_samples_and_series() {
         let last = preview_with(http, &params, "1m", expr).await;
         assert_eq!(last["report"]["groups"][0]["rules"][0]["episodes"].as_array().map(Vec::len), Some(20), "{last}");
 
-        let change = json!({"tenant": "default", "settings": {limit: "5"}});
-        let request = client.patch(format!("{}/admin/v1/settings", http.base())).json(&change);
-        request.send().await.unwrap().error_for_status().unwrap();
+        set_limit(http, limit).await;
         until(limit, TIMEOUT, || async {
             let last = preview_with(http, &params, "1m", expr).await;
             let rule = &last["report"]["groups"][0]["rules"][0];
@@ -95,4 +100,24 @@ async fn a_preview_obeys_its_tenants_limits_of_samples_and_series() {
         })
         .await;
     }
+}
+
+#[tokio::test]
+async fn a_query_in_a_previewed_template_obeys_the_limit_of_series() {
+    let cluster = Cluster::one(&[]).await;
+    let (http, time_ms) = (&cluster.http, now_ms() - 300_000);
+    data::series(http, 20, time_ms - 600_000).await;
+    let labels = json!({"found": r#"{{ query "last_over_time(m[1h])" | len }}"#});
+    let rules = json!({"groups": [{"name": "g", "rules": [{"alert": "A", "expr": "vector(1)", "labels": labels}]}]});
+    let path = format!("/trine/v1/backtest?start_unix_ms={time_ms}");
+    let preview = async || http.post(&path, &[JSON], rules.to_string().into()).await.success().unwrap().text();
+    let report = preview().await;
+    assert!(report.contains(r#"["found","20"]"#), "{report}");
+
+    set_limit(http, "metrics.max_fetched_series_per_query").await;
+    until("the refusal", TIMEOUT, || async {
+        let report = preview().await;
+        if report.contains("reads 20 series, limit 5") { Ok(()) } else { Err(report) }
+    })
+    .await;
 }
