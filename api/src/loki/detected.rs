@@ -1,17 +1,16 @@
 //! `detected_fields` and the values of one: the fields of the newest lines of a query, besides the labels of their streams.
+mod fields;
 mod line;
 mod value_type;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use trine_query::logql::ast::Expr;
-use trine_query::logql::{self, Direction, LogEntry, LogQuery, LogValue};
-use trine_query::memory::Charge;
+use trine_query::logql::{self, Direction, LogQuery, LogValue};
 use trine_query::scatter::Completeness;
-use trine_store::model::Labels;
 
+use self::fields::{Field, Fields};
 use self::line::Parser;
-use self::value_type::ValueType;
 use super::metadata::required_query;
 use super::params;
 use crate::error::ApiError;
@@ -25,22 +24,11 @@ const LIMIT: usize = 1000;
 /// Lines that are looked at.
 const LINES: usize = 100;
 
-/// A field over all lines. Fields of structured metadata have no parsers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Field {
-    values: BTreeSet<String>,
-    parsers: BTreeSet<Parser>,
-    path: Vec<String>,
-    /// Type of the oldest value, and its time in ns.
-    value_type: Option<(i64, ValueType)>,
-}
-
-type Fields = BTreeMap<String, Field>;
-
-/// Memory of the fields of lines, in weights of the lines.
+/// Work for the fields of lines, in weights of the lines.
 const FIELDS_FACTOR: u64 = 4;
 
-async fn detect(call: &Call) -> Result<(Fields, usize, Completeness, Charge), ApiError> {
+/// Finds the first fields by name, or only the one that `only` names. Also returns the request's limit.
+async fn detect(call: &Call, only: Option<&str>) -> Result<(Fields, usize, Completeness), ApiError> {
     let (start_ns, end_ns) = params::range(call)?;
     let limit = params::limit(call, &["limit", "field_limit"], LIMIT)?;
     let lines_max = usize::try_from(query_limits::bounds(call)?.logs_query_entries).unwrap_or(usize::MAX);
@@ -60,54 +48,17 @@ async fn detect(call: &Call) -> Result<(Fields, usize, Completeness, Charge), Ap
     query_limits::check_query(call, &query.query, &expr)?;
     let ctx = query_limits::context(call)?;
     let answer = logql::query_range(&call.scatter_with_kept(), &ctx, &query).await?;
-    // Names and values of all fields once more, and a line as JSON.
-    let held = ctx.memory.charge(FIELDS_FACTOR * answer.held.bytes()).map_err(trine_query::Error::from)?;
-    trine_query::aside::weigh(&ctx, held.bytes()).await?;
-    let mut fields = Fields::new();
+    trine_query::aside::weigh(&ctx, FIELDS_FACTOR * answer.held.bytes()).await?;
+    let mut fields = Fields::new(only, limit, &ctx.memory);
     if let LogValue::Streams(streams) = &answer.value {
         for stream in streams {
-            stream.entries.iter().for_each(|entry| add_entry(&mut fields, &stream.labels, entry));
-        }
-    }
-    Ok((fields, limit, answer.completeness, held))
-}
-
-fn add<'f>(fields: &'f mut Fields, name: &str, value: &str, time_ns: i64) -> Option<&'f mut Field> {
-    if name.is_empty() || name.starts_with("__") {
-        return None;
-    }
-    let field = fields.entry(name.to_owned()).or_default();
-    field.values.insert(value.to_owned());
-    if field.value_type.is_none_or(|(oldest_ns, _)| time_ns < oldest_ns) {
-        field.value_type = Some((time_ns, ValueType::of(value)));
-    }
-    Some(field)
-}
-
-fn add_entry(fields: &mut Fields, stream: &Labels, entry: &LogEntry) {
-    for (name, value) in &entry.structured_metadata {
-        add(fields, name, value, entry.time_ns);
-    }
-    let (parser, of_line) = line::fields(&entry.line);
-    for found in of_line {
-        // The stream label keeps the name.
-        let name = match stream.get(&found.name) {
-            Some(_) => format!("{}_extracted", found.name),
-            None => found.name,
-        };
-        if let Some(field) = add(fields, &name, &found.value, entry.time_ns) {
-            field.parsers.insert(parser);
-            if field.path.is_empty() {
-                field.path = found.path;
+            for entry in &stream.entries {
+                trine_query::aside::check()?;
+                fields.add_entry(&stream.labels, entry).map_err(trine_query::Error::from)?;
             }
         }
     }
-    // Labels that the query makes, such as those of `pattern`, belong to the form of the line.
-    for (name, value) in &entry.parsed {
-        if let Some(field) = add(fields, name, value, entry.time_ns) {
-            field.parsers.insert(parser);
-        }
-    }
+    Ok((fields, limit, answer.completeness))
 }
 
 fn push_field(out: &mut String, name: &str, field: &Field) {
@@ -134,17 +85,17 @@ fn push_field(out: &mut String, name: &str, field: &Field) {
 
 /// `/loki/api/v1/detected_fields`: not wrapped.
 pub(super) async fn fields(call: Call) -> Outcome {
-    let (fields, limit, completeness, _held) = detect(&call).await?;
+    let (fields, limit, completeness) = detect(&call, None).await?;
     let mut body = String::from("{\"fields\":");
-    push_json_list(&mut body, fields.iter().take(limit), |out, (name, field)| push_field(out, name, field));
+    push_json_list(&mut body, fields.by_name.iter().take(limit), |out, (name, field)| push_field(out, name, field));
     body.push_str(&format!(",\"limit\":{limit}}}"));
     Ok(reply::complete(reply::json_utf8(body), &completeness))
 }
 
 /// `/loki/api/v1/detected_field/{name}/values`: not wrapped.
 pub(super) async fn values(call: Call) -> Outcome {
-    let (fields, limit, completeness, _held) = detect(&call).await?;
-    let values = fields.get(call.path("name")).into_iter().flat_map(|field| &field.values);
+    let (fields, limit, completeness) = detect(&call, Some(call.path("name"))).await?;
+    let values = fields.by_name.values().flat_map(|field| &field.values);
     let shown: BTreeSet<String> = values.map(|value| value_type::shown(value)).collect();
     let mut body = String::from("{\"values\":");
     push_json_strs(&mut body, shown.iter().take(limit).map(String::as_str));
@@ -154,11 +105,15 @@ pub(super) async fn values(call: Call) -> Outcome {
 
 #[cfg(test)]
 mod tests {
+    use trine_query::logql::LogEntry;
+    use trine_query::memory::Account;
+    use trine_store::model::Labels;
+
     use super::*;
 
     #[test]
     fn lines_metadata_and_queries_make_fields() {
-        let mut fields = Fields::new();
+        let mut fields = Fields::new(None, LIMIT, &Account::unbounded());
         let stream = Labels::from_pairs([("app", "shop")]).unwrap();
         for (time_ns, line, parsed) in [
             (9, r#"{"http":{"status":200},"took":"5ms","ok":true,"list":[1],"app":"x"}"#, None),
@@ -169,10 +124,10 @@ mod tests {
             let metadata = vec![("trace_id".to_owned(), "x".to_owned())];
             let parsed = parsed.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().collect();
             let entry = LogEntry { time_ns, line: line.to_owned(), structured_metadata: metadata, parsed };
-            add_entry(&mut fields, &stream, &entry);
+            fields.add_entry(&stream, &entry).unwrap();
         }
         let mut out = String::new();
-        push_json_list(&mut out, &fields, |out, (name, field)| push_field(out, name, field));
+        push_json_list(&mut out, &fields.by_name, |out, (name, field)| push_field(out, name, field));
         assert_eq!(
             out,
             concat!(
