@@ -1,4 +1,5 @@
 //! Which shards and replicas an answer comes from, and up to which position of their logs (P4).
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// One shard's account of its part in an answer.
@@ -89,6 +90,16 @@ impl Completeness {
 
     pub fn fetched(&self) -> Fetched {
         self.shards.iter().map(|shard| shard.fetched).fold(Fetched::default(), Fetched::plus)
+    }
+
+    /// The most that one node has read from the bucket.
+    pub(crate) fn node_bucket_bytes_max(&self) -> u64 {
+        let mut by_node: HashMap<&str, u64> = HashMap::new();
+        for shard in &self.shards {
+            let bytes = by_node.entry(&shard.node).or_default();
+            *bytes = bytes.saturating_add(shard.fetched.bytes);
+        }
+        by_node.into_values().max().unwrap_or(0)
     }
 
     /// Shards whose answer is whole.

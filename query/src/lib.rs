@@ -16,6 +16,7 @@
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
 //! context slots                    the surroundings of a query; its turns on the cores
+//! slicing                          runs a large range a few steps at a time
 //! aside                            moves a large request off the threads of the runtime
 //! panics                           keeps a panic within its query, rule or shard
 //! drop_rules                       rules that drop incoming series and lines
@@ -49,6 +50,7 @@ mod run;
 pub mod savings;
 pub mod scatter;
 mod segments;
+mod slicing;
 pub mod slots;
 pub mod stop;
 pub mod targets;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use trine_query::cold::with_reader;
 use trine_query::completeness::Fetched;
 use trine_query::fragment::{FragmentLimits, Language, Sink};
-use trine_query::promql::fragment::bucket_bytes;
 use trine_query::slots::Turn;
 use trine_query::{Result, run_fragment};
+use trine_query::{logql, promql};
 use trine_store::model::Signal;
 use trine_store::shard::ShardView;
 
@@ -63,8 +63,9 @@ pub(super) fn run(
     // A failed thread cancels the others, which must not end the second try.
     let limits = &FragmentLimits { stop: limits.stop.child(), ..limits.clone() };
     let used_bytes = match fragment.language {
-        Language::PromQl => bucket_bytes(&fragment.payload),
-        Language::LogQl | Language::TraceQl => 0,
+        Language::PromQl => promql::fragment::bucket_bytes(&fragment.payload),
+        Language::LogQl => logql::fragment::bucket_bytes(&fragment.payload),
+        Language::TraceQl => 0,
     };
     let reader = QueryReader::new(tenant.clone(), limits.stop.clone(), bytes_max, used_bytes, turn);
     let mut held = Vec::new();

@@ -5,6 +5,7 @@ mod binary;
 mod logs;
 mod metric;
 mod patterns;
+mod range;
 mod series;
 #[cfg(test)]
 mod store_tests;
@@ -16,12 +17,12 @@ mod tests;
 use std::sync::Arc;
 
 use self::metric::Evaluated;
-use super::answer::{LogAnswer, LogInstant, LogQuery, LogValue, MatrixSeries, SeriesLimit, VectorSample};
+use self::range::RangeQuery;
+use super::answer::{LogAnswer, LogInstant, LogQuery, LogValue, SeriesLimit, VectorSample};
 use super::ast::{Expr, MetricExpr};
 use super::parser::parse;
 use super::plan::Grid;
 use crate::error::{Error, Result};
-use crate::memory::Charge;
 use crate::scatter::{QueryContext, Scatter};
 
 pub(crate) use self::logs::values;
@@ -53,11 +54,7 @@ pub async fn query_range_within(
                 let message = "approx_topk is only supported on instant queries; use topk".to_owned();
                 return Err(Error::Execution { message });
             }
-            let grid = range_grid(query)?;
-            let (evaluated, mut held, cost) = metric::evaluate(scatter, ctx, &expr, grid).await?;
-            let mut series = matrix(evaluated, &grid, &mut held)?;
-            let warning = limit.apply(&mut series)?;
-            Ok(cost.answer(LogValue::Matrix(series), held).with_warning(warning))
+            RangeQuery { scatter, ctx, expr: &expr, limit }.run(range_grid(query)?).await
         }
     }
 }
@@ -85,7 +82,7 @@ pub async fn instant_within(
         }
     };
     let grid = Grid { start_ns: query.time_ns, step_ns: NS_PER_MS, steps: 1 };
-    let (evaluated, held, cost) = metric::evaluate(scatter, ctx, &expr, grid).await?;
+    let (evaluated, held, cost) = metric::evaluate(scatter, ctx, &expr, grid, 0).await?;
     let time_ms = query.time_ns.div_euclid(NS_PER_MS);
     let mut warning = None;
     let value = match evaluated {
@@ -152,26 +149,4 @@ fn range_grid(query: &LogQuery) -> Result<Grid> {
         });
     }
     Ok(Grid { start_ns: query.start_ns, step_ns, steps: steps as usize + 1 })
-}
-
-/// The series as the answer lists them; `held` is their charge before and after.
-fn matrix(evaluated: Evaluated, grid: &Grid, held: &mut Charge) -> Result<Vec<MatrixSeries>> {
-    let time_ms = |step: usize| grid.time_ns(step).div_euclid(NS_PER_MS);
-    let series = match evaluated {
-        Evaluated::Scalar(value) => vec![series::Series::constant(value, grid.steps)],
-        Evaluated::Series(series) => series,
-    };
-    let mut out: Vec<MatrixSeries> = Vec::with_capacity(series.len());
-    for s in series {
-        let count = s.values.iter().flatten().count();
-        if count > 0 {
-            held.add((count * size_of::<(i64, f64)>()) as u64)?;
-            let mut points = Vec::with_capacity(count);
-            points.extend(s.values.iter().enumerate().filter_map(|(i, v)| Some((time_ms(i), (*v)?))));
-            out.push(MatrixSeries { labels: s.labels, points });
-        }
-        held.sub(size_of_val(s.values.as_slice()) as u64);
-    }
-    out.sort_by(|a, b| a.labels.cmp(&b.labels));
-    Ok(out)
 }

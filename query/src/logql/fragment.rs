@@ -131,6 +131,9 @@ pub struct MetricAsk {
     /// Count anew, whatever is kept from earlier queries. The first release keeps nothing and drops this field.
     #[prost(bool, tag = "5")]
     pub no_cache: bool,
+    /// Bytes that earlier slices of the query have read from the bucket. They count for its limit. Nodes of 0.3.0 ignore this.
+    #[prost(uint64, tag = "6")]
+    pub bucket_bytes: u64,
 }
 
 /// Streams of any of the selectors; all without selectors.
@@ -403,6 +406,14 @@ pub fn decode_request(payload: &Bytes) -> Result<Ask> {
     request.ask.ok_or_else(|| corrupt("LogQL request", "the request is empty"))
 }
 
+/// Reads [`MetricAsk::bucket_bytes`]. Other requests give 0. So does a damaged one, because its run reports the damage.
+pub fn bucket_bytes(payload: &Bytes) -> u64 {
+    match decode_request(payload) {
+        Ok(Ask::Metric(ask)) => ask.bucket_bytes,
+        _ => 0,
+    }
+}
+
 pub fn encode_frame(reply: Reply) -> Bytes {
     Bytes::from(Frame { version: VERSION, reply: Some(reply) }.encode_to_vec())
 }
@@ -429,6 +440,13 @@ pub(super) fn corrupt(what: &'static str, reason: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_request_of_a_slice_has_its_format() {
+        let fixture = Bytes::from_static(b"\x08\x01\x1a\x02\x30\x05");
+        assert_eq!(bucket_bytes(&fixture), 5);
+        assert_eq!(encode_request(Ask::Metric(MetricAsk { bucket_bytes: 5, ..MetricAsk::default() })).payload, fixture);
+    }
 
     #[test]
     fn a_request_for_values_has_its_format() {

@@ -6,33 +6,11 @@ use self::part::{is_timed, kept_width, sent_width};
 use super::ast::{RangeExpr, RangeOp};
 use super::fragment::{SeriesPart, corrupt};
 use super::plan::{Grid, StateKind};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::promql::functions::range::Window;
 use crate::promql::functions::rate::extrapolated;
 
 const NS_PER_MS: i64 = 1_000_000;
-
-/// Most states that a thread or the asking node holds for one fragment: series times steps, and raw samples.
-const CELLS_MAX: usize = 1 << 24;
-
-/// Counts states and raw samples.
-#[derive(Debug, Default)]
-pub(super) struct Cells(usize);
-
-impl Cells {
-    pub(super) fn add(&mut self, more: usize) -> Result<()> {
-        self.0 += more;
-        if self.0 <= CELLS_MAX {
-            return Ok(());
-        }
-        Err(Error::Limit {
-            message: format!(
-                "the query needs more than {CELLS_MAX} intermediate values; consider reducing query cardinality by adding \
-                 more specific stream selectors, reducing the time range, or aggregating results"
-            ),
-        })
-    }
-}
 
 /// Most raw samples in one part.
 const SAMPLES_PER_PART: usize = 50_000;

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use trine_store::model::Labels;
 
-use self::slices::{SeenSeries, holds_too_much};
+use self::slices::SeenSeries;
 use super::annotations::Annotations;
 use super::ast::{Expr, ValueType};
 use super::counts::StepCounts;
@@ -20,6 +20,7 @@ use super::{SAMPLES_MAX, labels, parser};
 use crate::error::{Error, Result};
 use crate::memory::Charge;
 use crate::scatter::{Completeness, QueryContext, Scatter};
+use crate::slicing::holds_too_much;
 use crate::stop::{Stop, off_thread};
 
 /// What is evaluated at once, on the thread that waits for it: most queries of alerts and panels, for which another thread

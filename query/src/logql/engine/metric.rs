@@ -18,7 +18,7 @@ use crate::logql::fragment::{Ask, KEEPS_EMPTY, MetricAsk, Reply, SeriesPart, cor
 use crate::logql::pipeline::{Filter, Pipeline, Wanted};
 use crate::logql::plan::{Grid, RangePlan, StateKind};
 use crate::logql::series_labels::SeriesLabels;
-use crate::logql::state::{Cells, SAMPLE_BYTES, SeriesState};
+use crate::logql::state::{SAMPLE_BYTES, SeriesState};
 use crate::memory::Charge;
 use crate::scatter::{QueryContext, Scatter, filtered};
 use crate::stop::{Stop, off_thread};
@@ -42,11 +42,13 @@ impl Evaluated {
 }
 
 /// Evaluates `expr` at every step of `grid`; the charge is what the result weighs.
+/// `bucket_bytes` is the most that earlier slices have read from the bucket on one node.
 pub(super) async fn evaluate(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
     expr: &MetricExpr,
     grid: Grid,
+    bucket_bytes: u64,
 ) -> Result<(Evaluated, Charge, Account)> {
     let mut leaves = Vec::new();
     plan_leaves(expr, &mut leaves)?;
@@ -58,7 +60,7 @@ pub(super) async fn evaluate(
     let filters =
         leaves.iter().map(|leaf| leaf.plan.range.filters()).collect::<Result<Vec<_>>>().map(|all| all.concat());
     let scatter = &filtered(scatter, ctx, filters, range_ns).await?;
-    let asked: Vec<_> = leaves.iter().map(|leaf| ask_leaf(scatter, ctx, leaf, grid)).collect();
+    let asked: Vec<_> = leaves.iter().map(|leaf| ask_leaf(scatter, ctx, leaf, grid, bucket_bytes)).collect();
     let mut asked = stream::iter(asked).buffered(LEAVES_AT_ONCE);
     let mut account = Account::default();
     let mut answers = Vec::with_capacity(leaves.len());
@@ -114,31 +116,31 @@ async fn ask_leaf(
     ctx: &QueryContext,
     leaf: &Leaf,
     grid: Grid,
+    bucket_bytes: u64,
 ) -> Result<(States, Account)> {
     let mut states = States { by_labels: HashMap::new(), held: ctx.memory.open() };
-    let mut cells = Cells::default();
     let request = MetricAsk {
         query: format!("{}{KEEPS_EMPTY}", leaf.text),
         start_ns: grid.start_ns,
         step_ns: grid.step_ns,
         steps: grid.steps as u32,
         no_cache: ctx.no_cache,
+        bucket_bytes,
     };
     let account = ask(scatter, ctx, Ask::Metric(request), |reply| {
         let Reply::Series(list) = reply else {
             return Err(corrupt("LogQL reply", "not series"));
         };
-        list.series.iter().try_for_each(|part| states.merge(part, leaf.plan.kind, grid.steps, &mut cells))
+        list.series.iter().try_for_each(|part| states.merge(part, leaf.plan.kind, grid.steps))
     })
     .await?;
     Ok((states, account))
 }
 
 impl States {
-    fn merge(&mut self, part: &SeriesPart, kind: StateKind, steps: usize, cells: &mut Cells) -> Result<()> {
+    fn merge(&mut self, part: &SeriesPart, kind: StateKind, steps: usize) -> Result<()> {
         let is_new = !self.by_labels.contains_key(&part.labels);
         let samples = if kind == StateKind::Samples { part.values.len() } else { 0 };
-        cells.add(samples + if is_new { steps } else { 0 })?;
         self.held.add(samples as u64 * SAMPLE_BYTES)?;
         if is_new {
             self.held.add(SeriesState::weight(kind, steps) + part.labels.len() as u64)?;

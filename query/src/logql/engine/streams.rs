@@ -253,7 +253,7 @@ async fn bucket_volumes(
     }
     for (range_ns, grid) in buckets(query.start_ns, query.end_ns, step_ns) {
         let expr = volume_expr(matchers, &names, range_ns);
-        let (evaluated, held_series, cost) = evaluate(scatter, ctx, &expr, grid).await?;
+        let (evaluated, held_series, cost) = evaluate(scatter, ctx, &expr, grid, 0).await?;
         account.add(cost);
         let Evaluated::Series(series) = evaluated else { continue };
         for s in &series {

@@ -5,6 +5,7 @@ mod deleted;
 mod fields;
 mod memory;
 mod sets;
+mod slices;
 mod templates;
 
 use std::sync::Arc;

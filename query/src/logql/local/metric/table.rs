@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::logql::fragment::{FRAME_BYTES, Reply, SeriesList};
 use crate::logql::local::reply::Replies;
 use crate::logql::plan::{Grid, StateKind};
-use crate::logql::state::{Cells, SAMPLE_BYTES, SeriesState};
+use crate::logql::state::{SAMPLE_BYTES, SeriesState};
 use crate::memory::{Account, Charge};
 use crate::stop::Stop;
 
@@ -16,14 +16,13 @@ pub(super) struct Table {
     grid: Grid,
     positions: HashMap<Vec<u8>, usize>,
     states: Vec<SeriesState>,
-    cells: Cells,
     /// For states, their keys and raw samples.
     held: Charge,
 }
 
 impl Table {
     pub(super) fn new(kind: StateKind, grid: Grid, memory: &Account) -> Self {
-        Self { kind, grid, positions: HashMap::new(), states: Vec::new(), cells: Cells::default(), held: memory.open() }
+        Self { kind, grid, positions: HashMap::new(), states: Vec::new(), held: memory.open() }
     }
 
     pub(super) fn add(&mut self, tally: &Tally, segments: &[Segment], stop: &Stop) -> Result<()> {
@@ -87,7 +86,6 @@ impl Table {
         if let Some(at) = self.positions.get(key) {
             return Ok(*at);
         }
-        self.cells.add(self.grid.steps)?;
         self.held.add(self.weight(key))?;
         self.states.push(SeriesState::new(self.kind, self.grid.steps));
         self.positions.insert(key.to_vec(), self.states.len() - 1);
@@ -99,7 +97,6 @@ impl Table {
     }
 
     fn hold_samples(&mut self, count: usize) -> Result<()> {
-        self.cells.add(count)?;
         Ok(self.held.add(count as u64 * SAMPLE_BYTES)?)
     }
 }
