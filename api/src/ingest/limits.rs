@@ -325,31 +325,6 @@ pub(crate) fn largest_label(labels: &BTreeMap<String, LabelCensus>) -> (String, 
     counted.max_by(|a, b| a.1.cmp(&b.1).then_with(|| b.0.cmp(&a.0))).unwrap_or_default()
 }
 
-/// Refuses PromQL queries over a longer time range than the tenant may ask for.
-pub(crate) fn check_metrics_range(api: &Api, tenants: &str, range_ms: i64) -> Result<(), ApiError> {
-    let limit_ms = api.limits_of(tenants).metrics_range_ms;
-    if limit_ms == 0 || range_ms <= i64::try_from(limit_ms).unwrap_or(i64::MAX) {
-        return Ok(());
-    }
-    let text = |ms: u64| promql::format_duration_ms(ms);
-    Err(ApiError::Limit(format!(
-        "the query time range exceeds the limit (query length: {}, limit: {}) (err-mimir-max-total-query-length)",
-        text(range_ms.unsigned_abs()),
-        text(limit_ms)
-    )))
-}
-
-/// Refuses the answer of a PromQL query that read more series than the tenant may.
-pub(crate) fn check_metrics_series(api: &Api, tenants: &str, series: u64) -> Result<(), ApiError> {
-    let limit = api.limits_of(tenants).metrics_query_series;
-    if limit == 0 || series <= limit {
-        return Ok(());
-    }
-    Err(ApiError::Limit(format!(
-        "the query reads {series} series, limit {limit} (err-mimir-max-series-per-query); narrow its selectors or its time range"
-    )))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

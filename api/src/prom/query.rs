@@ -11,9 +11,9 @@ use trine_query::{aside, dotted};
 use super::render;
 use crate::decode::time::{bad_parameter, prom_time_ms, seconds_or_duration_ms};
 use crate::error::ApiError;
-use crate::ingest::limits;
 use crate::request::call::{Call, Outcome, STATS};
 use crate::request::params::Params;
+use crate::request::query_limits;
 use crate::state::slow::Watched;
 
 /// Most points of one series of a range query.
@@ -103,7 +103,7 @@ pub(crate) async fn run_instant<T>(call: &Call, respond: Respond<T>) -> Result<T
     let found = promql::instant_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
     let mut answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
     answer.warnings.extend(call.dropped_series(&query.query, (time_ms, time_ms), query.lookback_ms));
-    limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
+    query_limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     aside::weigh(&ctx, answer.held.bytes()).await?;
     respond(call, &ctx, answer, (started, Grid { start_ms: query.time_ms, step_ms: 0 }))
@@ -118,7 +118,7 @@ pub(super) async fn range(call: Call) -> Outcome {
 pub(crate) async fn run_range<T>(call: &Call, respond: Respond<T>) -> Result<T, ApiError> {
     let started = Instant::now();
     let (query, timeout_ms) = range_query(call)?;
-    limits::check_metrics_range(&call.api, &call.tenant, query.end_ms.saturating_sub(query.start_ms))?;
+    query_limits::check_metrics_range(&call.api, &call.tenant, query.end_ms.saturating_sub(query.start_ms))?;
     let ctx = call.context(timeout_ms);
     let config = call.api.config_of(&call.tenant);
     call.note(Language::PromQl, &query.query);
@@ -126,7 +126,7 @@ pub(crate) async fn run_range<T>(call: &Call, respond: Respond<T>) -> Result<T, 
     let found = promql::range_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
     let mut answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
     answer.warnings.extend(call.dropped_series(&query.query, (query.start_ms, query.end_ms), query.lookback_ms));
-    limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
+    query_limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     aside::weigh(&ctx, answer.held.bytes()).await?;
     respond(call, &ctx, answer, (started, Grid { start_ms: query.start_ms, step_ms: query.step_ms }))

@@ -15,7 +15,6 @@ use trine_store::index::Matcher;
 
 use super::query_limits::{self, Asker};
 use crate::error::ApiError;
-use crate::ingest::limits::check_metrics_series;
 use crate::state::Api;
 
 impl Api {
@@ -85,7 +84,7 @@ impl FilterGuard for InnerQueries {
     }
 
     fn check_series_read(&self, tenant: &str, series: u64) -> Result<()> {
-        check_metrics_series(&self.api, tenant, series).map_err(refused)
+        query_limits::check_metrics_series(&self.api, tenant, series).map_err(refused)
     }
 
     fn admit<'a>(

@@ -1,4 +1,4 @@
-//! The limits of one LogQL request: the strictest ones of its tenants and of its header `X-Loki-Query-Limits`.
+//! The limits of one query: the strictest ones of its tenants, and for LogQL also of its header `X-Loki-Query-Limits`.
 use http::HeaderMap;
 use serde::Deserialize;
 use serde_json::Value;
@@ -198,6 +198,30 @@ pub(crate) async fn check_bytes(
     }
     Err(ApiError::BadRequest(format!(
         "the query would read too many bytes (query: {bytes} B, limit: {limit} B); consider adding more specific stream selectors or reduce the time range of the query"
+    )))
+}
+
+/// Refuses PromQL queries over a longer time range than the tenant may ask for.
+pub(crate) fn check_metrics_range(api: &Api, tenants: &str, range_ms: i64) -> Result<(), ApiError> {
+    let limit_ms = api.limits_of(tenants).metrics_range_ms;
+    if limit_ms == 0 || range_ms <= i64::try_from(limit_ms).unwrap_or(i64::MAX) {
+        return Ok(());
+    }
+    Err(ApiError::Limit(format!(
+        "the query time range exceeds the limit (query length: {}, limit: {}) (err-mimir-max-total-query-length)",
+        format_duration_ms(range_ms.unsigned_abs()),
+        format_duration_ms(limit_ms)
+    )))
+}
+
+/// Refuses the answer of a PromQL query that read more series than the tenant may.
+pub(crate) fn check_metrics_series(api: &Api, tenants: &str, series: u64) -> Result<(), ApiError> {
+    let limit = api.limits_of(tenants).metrics_query_series;
+    if limit == 0 || series <= limit {
+        return Ok(());
+    }
+    Err(ApiError::Limit(format!(
+        "the query reads {series} series, limit {limit} (err-mimir-max-series-per-query); narrow its selectors or its time range"
     )))
 }
 

@@ -5,9 +5,8 @@ use trine_query::scatter::QueryContext;
 use trine_query::{logql, promql};
 
 use crate::error::ApiError;
-use crate::ingest::limits::{check_metrics_range, check_metrics_series};
 use crate::request::call::scatter_of;
-use crate::request::query_limits::{self, Asker};
+use crate::request::query_limits::{self, Asker, check_metrics_range, check_metrics_series};
 
 const NS_PER_MS: i64 = 1_000_000;
 
