@@ -11,7 +11,6 @@ mod tls;
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
@@ -21,7 +20,9 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message;
-use trine_test_kit::{Cluster, Http, Program, installed, now_ns, own_address, until};
+use trine_test_kit::{Cluster, Http, now_ns, until};
+
+use crate::harness::start_nginx;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Largest batch of an OpenTelemetry collector with its defaults.
@@ -83,20 +84,7 @@ async fn a_small_node_takes_the_batches_of_a_collector() {
 #[tokio::test]
 async fn queries_pass_proxies_whatever_their_length_and_characters() {
     let node = Cluster::one(&["cluster.shards=100"]).await;
-    let address = own_address();
-    let config = format!(
-        "daemon off; master_process off; pid {dir}/nginx.pid; error_log stderr; events {{}} http {{ access_log off; \
-         client_body_temp_path {dir}/body; proxy_temp_path {dir}/proxy; fastcgi_temp_path {dir}/fastcgi; \
-         uwsgi_temp_path {dir}/uwsgi; scgi_temp_path {dir}/scgi; \
-         server {{ listen {address}; location / {{ proxy_pass {url}; }} }} }}",
-        dir = node.dir().display(),
-        url = node.url,
-    );
-    let file = node.dir().join("nginx.conf");
-    std::fs::write(&file, config).unwrap();
-    let mut nginx = Command::new(installed("nginx", "nginx-light"));
-    let _nginx = Program::start("nginx", nginx.arg("-p").arg(node.dir()).arg("-c").arg(&file), node.dir());
-    let proxied = Http::new(&format!("http://{address}"));
+    let (proxied, _nginx) = start_nginx(&format!("location / {{ proxy_pass {}; }}", node.url), node.dir()).await;
     let reply = until("an answer through nginx", PATIENCE, || async {
         proxied.try_get("/api/v1/query", &[("query", "up")]).await?.success()
     })

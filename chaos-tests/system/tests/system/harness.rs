@@ -3,6 +3,7 @@ mod agent;
 pub(crate) mod cold;
 mod compare;
 pub(crate) mod faketime;
+mod nginx;
 mod otlp;
 mod otlp_json;
 mod python;
@@ -10,6 +11,7 @@ mod variables;
 
 pub(crate) use agent::Agent;
 pub(crate) use compare::assert_vectors_agree;
+pub(crate) use nginx::start_nginx;
 pub(crate) use otlp::{Ids, Spans, spans_of};
 pub(crate) use otlp_json::json_of;
 pub(crate) use python::{grafana_modules, mcp_grafana, mcp_program, node_modules, old_python, sdk_python};
