@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
+use trine_collect::net::resolve_address;
 use trine_query::drop_rules::{CompiledDrops, TenantDrops};
 use trine_query::rules::group::{Language, Rule};
 use trine_query::slots::Slots;
@@ -160,7 +161,7 @@ pub(crate) struct NodeContext {
 impl NodeContext {
     /// The context of a node that has not looked at its log or its cluster yet.
     pub(crate) fn new(config: ClusterConfig, identity: Identity, healing: Healing) -> Self {
-        let book = Arc::new(PeerBook::new());
+        let book = Arc::new(PeerBook::with_resolver(|name| Box::pin(async move { resolve_address(&name).await })));
         let budget = Arc::new(Budget::new(config.memory_budget_bytes));
         let disk = Arc::new(DiskGuard::new(&config.data_dir, &config.node_name, config.disk_reserve_bytes));
         Self {

@@ -139,6 +139,7 @@ impl<'a> Http<'a> {
     fn builder(self, tls: rustls::ClientConfig) -> Result<reqwest::ClientBuilder, Error> {
         let headers = self.sign_in.map(SignIn::headers).transpose().map_err(Error::Query)?;
         let mut builder = reqwest::Client::builder()
+            .dns_resolver(crate::resolver::Resolver)
             .default_headers(headers.unwrap_or_default())
             .user_agent(concat!("trine/", env!("CARGO_PKG_VERSION")))
             .tls_backend_preconfigured(tls)

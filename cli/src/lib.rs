@@ -14,7 +14,7 @@
 //! grafana free_replicas        set-up of Grafana; a step of the Helm chart
 //! bench demo peers             measurements; the simulated shop; nodes as child processes
 //! completions man words        shells and manual pages; a shell's quoting
-//! client                       requests to a server, with credentials
+//! client resolver              requests to a server, with credentials; its addresses
 //! moment out stop error        times in flags; standard output; signals; errors that end a command
 //! ```
 pub mod admin;
@@ -38,6 +38,7 @@ pub mod moment;
 pub mod out;
 pub mod peers;
 pub mod query;
+mod resolver;
 pub mod rules;
 mod share;
 pub mod silence;

@@ -7,6 +7,7 @@
 //! live operator manifests        the configuration in force; the operator's objects; Helm values
 //! discovery relabel              find targets; change labels
 //! kubernetes http certificate    clients
+//! net                            the resolver and the listeners of the whole binary
 //! config section secret names    prometheus.yml and its values
 //! panics                         restarts child tasks
 //! ```
@@ -22,6 +23,7 @@ pub mod kubernetes;
 pub mod live;
 pub mod manifests;
 pub mod names;
+pub mod net;
 mod operator;
 pub mod panics;
 pub mod relabel;

@@ -7,6 +7,7 @@ use figment::providers::{Env, Format, Serialized, Toml};
 use serde::{Deserialize, Serialize};
 use trine_actors::NamedSettings;
 use trine_bucket::ObjectStoreConfig;
+use trine_collect::net::{loopback, without_brackets};
 use trine_query::go::yaml::without_value;
 
 use self::flags::NodeFlags;
@@ -19,6 +20,7 @@ mod check;
 mod deployed_tests;
 #[cfg(test)]
 mod document;
+mod families;
 pub(crate) mod flags;
 #[cfg(test)]
 mod hostile;
@@ -179,8 +181,9 @@ impl Config {
         if self.node.advertise.is_empty() {
             let rpc = address("listen.rpc", &self.listen.rpc)?;
             let any = rpc.ip().is_unspecified();
-            self.node.advertise = if any { "127.0.0.1".into() } else { rpc.ip().to_string() };
+            self.node.advertise = if any { loopback() } else { rpc.ip() }.to_string();
         }
+        self.node.advertise = without_brackets(&self.node.advertise).to_owned();
         Ok(())
     }
 

@@ -9,7 +9,7 @@
 //! backend                         the cluster of `actors` behind the traits of `api`
 //! telemetry audit                 a node's own metrics, logs and traces; the audit trail
 //! config address size             trine.toml, variables and flags; the forms of their values
-//! listener tls                    sockets and certificates
+//! tls                             certificates
 //! allocator memory descriptors    limits of the process
 //! data_lock error document        one node for each data directory; errors; generated pages
 //! ```
@@ -25,7 +25,6 @@ mod descriptors;
 #[cfg(test)]
 mod document;
 mod error;
-mod listener;
 mod memory;
 mod run;
 mod size;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, UdpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -14,11 +13,12 @@ use trine_api::savings::usage::Recorder;
 use trine_api::{Api, Backend};
 use trine_api::{server, syslog};
 use trine_cli::Stop;
+use trine_collect::net::{listen_tcp, listen_udp};
 
 use crate::backend::ClusterBackend;
 use crate::config::{Config, address};
 use crate::error::{Error, io};
-use crate::{audit, backend, data_lock, descriptors, listener, memory, telemetry, tls};
+use crate::{audit, backend, data_lock, descriptors, memory, telemetry, tls};
 
 /// Longest wait for the last records of the audit trail.
 const AUDIT_PATIENCE: Duration = Duration::from_secs(5);
@@ -44,28 +44,32 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     // Before the cluster starts, because a mistake in these files must not leave a founded cluster behind.
     let own_tokens = config.own_tokens()?;
     let audit_file = audit::AuditFile::open(&config.access.audit_file)?;
+    let families = config.families().await;
     let (mut listeners, mut sockets) = (Vec::new(), Vec::new());
     let (mut syslog_tcp, mut syslog_udp) = (None, None);
     for (key, value) in config.listeners() {
         if value.is_empty() {
             continue;
         }
-        let at = address(key, value)?;
+        let at = families.apply(address(key, value)?);
         let taken = |cause| Error::listen(at, key, cause);
         match key {
             // The cluster opens these two itself; here they only fail in words that name the key.
-            "listen.gossip" => drop(UdpSocket::bind(at).await.map_err(taken)?),
-            "listen.rpc" => drop(TcpListener::bind(at).await.map_err(taken)?),
-            "listen.jaeger_compact" => sockets.push((Packets::Compact, UdpSocket::bind(at).await.map_err(taken)?)),
-            "listen.jaeger_binary" => sockets.push((Packets::Binary, UdpSocket::bind(at).await.map_err(taken)?)),
-            "listen.syslog_tcp" => syslog_tcp = Some(listener::bind(at).map_err(taken)?),
-            "listen.syslog_udp" => syslog_udp = Some(UdpSocket::bind(at).await.map_err(taken)?),
-            _ => listeners.push((key, listener::bind(at).map_err(taken)?)),
+            "listen.gossip" => drop(listen_udp(at).map_err(taken)?),
+            "listen.rpc" => drop(listen_tcp(at).map_err(taken)?),
+            "listen.jaeger_compact" => sockets.push((Packets::Compact, listen_udp(at).map_err(taken)?)),
+            "listen.jaeger_binary" => sockets.push((Packets::Binary, listen_udp(at).map_err(taken)?)),
+            "listen.syslog_tcp" => syslog_tcp = Some(listen_tcp(at).map_err(taken)?),
+            "listen.syslog_udp" => syslog_udp = Some(listen_udp(at).map_err(taken)?),
+            _ => listeners.push((key, listen_tcp(at).map_err(taken)?)),
         }
     }
     // Taken over first, because a SIGHUP would end the process.
     let mut hangups = signal(SignalKind::hangup()).map_err(io("wait for SIGHUP"))?;
-    let cluster = Cluster::start(config.cluster_config()?).await?;
+    let mut cluster_config = config.cluster_config()?;
+    cluster_config.rpc_listen = families.apply(cluster_config.rpc_listen);
+    cluster_config.gossip_listen = families.apply(cluster_config.gossip_listen);
+    let cluster = Cluster::start(cluster_config).await?;
     let external_labels = config.metrics.external_labels.clone();
     let admin = Arc::new(ClusterBackend::new(cluster.clone(), external_labels, expiry.clone()));
     let backend = Backend::new(admin.clone());

@@ -75,7 +75,7 @@ pub use device::{Bounds, Done, LogDevice, Mark};
 pub use error::{Error, NoReadPoint, NotLeader, ProposeError};
 pub use group::{Group, LEARNER_BEHIND_MAX, Proposed, UNHEARD_MAX};
 pub use ids::{GroupId, NodeId, Position, ReplicaId};
-pub use link::{Credentials, CredentialsError, Link, OwnCertificate, Wire};
+pub use link::{Credentials, CredentialsError, Link, OwnCertificate, Resolve, Wire};
 pub use log_reader::READ_BYTES_MAX;
 pub use machine::{Committed, Machine, Payload, Recovered, SnapshotManifest};
 pub use multi::{Multi, Storage};

@@ -2,6 +2,7 @@
 mod credentials;
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,18 +35,36 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     This port takes only TLS from nodes that have the cluster's key.\n";
 
+/// Finds the addresses of a `host:port`.
+pub type Resolve = fn(String) -> Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
+
 /// Connections of one node to the others and from them. Without credentials they are not encrypted.
 #[derive(Debug, Default)]
 pub struct Link {
     credentials: ArcSwapOption<Credentials>,
     /// Other nodes do not know the credentials yet, so this one only accepts them.
     only_accepts: AtomicBool,
+    /// Without it, peers need numeric addresses.
+    resolve: Option<Resolve>,
     /// Set once, before the first connection, for a node in virtual time.
     #[cfg(debug_assertions)]
     pub pipes: std::sync::OnceLock<Arc<dyn crate::virtual_time::Pipes>>,
 }
 
 impl Link {
+    pub(crate) fn with_resolver(resolve: Resolve) -> Self {
+        Self { resolve: Some(resolve), ..Self::default() }
+    }
+
+    /// Connects to the first address of a `host:port` that accepts.
+    pub(crate) async fn dial(&self, name: &str) -> io::Result<TcpStream> {
+        let addresses = match self.resolve {
+            Some(resolve) => resolve(name.to_owned()).await?,
+            None => vec![name.parse().map_err(io::Error::other)?],
+        };
+        TcpStream::connect(&addresses[..]).await
+    }
+
     /// Uses these credentials for all new connections. Open ones go on. With `only_accepts`, this node encrypts only connections
     /// that others begin.
     pub fn set(&self, credentials: Credentials, only_accepts: bool) {

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::ids::NodeId;
-use crate::link::{Link, Wire};
+use crate::link::{Link, Resolve, Wire};
 
 /// Time for a connection to the numeric address, before the name is tried.
 const NUMERIC_PATIENCE: Duration = Duration::from_millis(500);
@@ -63,18 +63,18 @@ async fn connect(address: Address, link: Arc<Link>) -> io::Result<TokioIo<Wire>>
     if let Some(pipes) = link.pipes.get() {
         return Ok(TokioIo::new(Wire::Pipe(pipes.connect(&address.name).await?)));
     }
-    let stream = reach(&address).await?;
+    let stream = reach(&address, &link).await?;
     stream.set_nodelay(true)?;
     Ok(TokioIo::new(if address.speaks_tls { link.connect(stream).await? } else { Wire::Plain(stream) }))
 }
 
-async fn reach(address: &Address) -> io::Result<TcpStream> {
+async fn reach(address: &Address, link: &Link) -> io::Result<TcpStream> {
     if let Some(numeric) = address.numeric
         && let Ok(Ok(stream)) = tokio::time::timeout(NUMERIC_PATIENCE, TcpStream::connect(numeric)).await
     {
         return Ok(stream);
     }
-    TcpStream::connect(&*address.name).await
+    link.dial(&address.name).await
 }
 
 /// Addresses of the cluster's nodes, changed at any time; connections follow. Safe to share.
@@ -85,9 +85,14 @@ pub struct PeerBook {
 }
 
 impl PeerBook {
-    /// An empty book.
+    /// An empty book for numeric addresses.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An empty book whose addresses may have host names.
+    pub fn with_resolver(resolve: Resolve) -> Self {
+        Self { link: Arc::new(Link::with_resolver(resolve)), ..Self::default() }
     }
 
     /// Encryption of the connections to these nodes.
@@ -105,7 +110,7 @@ impl PeerBook {
             }
             match address.numeric {
                 Some(numeric) => TcpStream::connect(numeric).await.map(drop),
-                None => TcpStream::connect(&*address.name).await.map(drop),
+                None => self.link.dial(&address.name).await.map(drop),
             }
         };
         let outcome = tokio::time::timeout(patience, connected).await;
@@ -160,10 +165,10 @@ mod tests {
             (TcpListener::bind(own_address()).await.unwrap(), TcpListener::bind(own_address()).await.unwrap());
         let (at, name) = (new.local_addr().unwrap(), old.local_addr().unwrap().to_string());
         let address = Address::new(&name, Some(at));
-        let reached = reach(&address).await.unwrap();
+        let reached = reach(&address, &Link::default()).await.unwrap();
         assert_eq!(reached.peer_addr().unwrap(), at, "the name leads to where the node was");
         drop(new);
-        let reached = reach(&address).await.unwrap();
+        let reached = reach(&address, &Link::default()).await.unwrap();
         assert_eq!(reached.peer_addr().unwrap().to_string(), name);
     }
 

@@ -6,12 +6,13 @@ mod metadata;
 mod repair;
 mod running;
 
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
+use trine_collect::net::{host_and_port, resolve};
 use trine_store::wal::{OnFatal, Wal, WalConfig};
 
 use self::entering::enter_cluster;
@@ -155,9 +156,9 @@ fn open_wal(context: &NodeContext) -> Result<NodeLog, Error> {
 async fn start_gossip(context: &Arc<NodeContext>, rpc_listen: SocketAddr) -> Result<(), Error> {
     let config = &context.config;
     let identity = context.identity.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let advertise = (config.advertise_host.as_str(), config.gossip_listen.port());
-    let resolved = tokio::net::lookup_host(advertise).await.ok().and_then(|mut found| found.next());
-    let advertise = resolved.ok_or_else(|| Error::Advertise { host: config.advertise_host.clone() })?;
+    let found = resolve(&config.advertise_host, config.gossip_listen.port()).await.unwrap_or_default();
+    let advertise = gossip_address(&found, config.gossip_listen)
+        .ok_or_else(|| Error::Advertise { host: config.advertise_host.clone() })?;
     let zone = match config.zone.is_empty() {
         true => discovery::zone_of(&config.join, &config.node_name).await.unwrap_or_default(),
         false => config.zone.clone(),
@@ -165,7 +166,7 @@ async fn start_gossip(context: &Arc<NodeContext>, rpc_listen: SocketAddr) -> Res
     let node = NodeRecord {
         id: identity.node_id,
         name: identity.node_name.clone(),
-        rpc: format!("{}:{}", config.advertise_host, rpc_listen.port()),
+        rpc: host_and_port(&config.advertise_host, rpc_listen.port()),
         http: config.http_advertise.clone(),
         zone,
         version: config.version.clone(),
@@ -196,6 +197,13 @@ async fn start_gossip(context: &Arc<NodeContext>, rpc_listen: SocketAddr) -> Res
     };
     let gossip = Gossip::start(own).await?;
     context.gossip.set(gossip).map_err(|_| Error::StartedTwice { what: "gossip" })
+}
+
+/// Chooses among the addresses of the advertised host. It prefers the first one of a family that the listener has.
+fn gossip_address(found: &[SocketAddr], listen: SocketAddr) -> Option<SocketAddr> {
+    let is_heard =
+        |address: &&SocketAddr| listen.ip() == Ipv6Addr::UNSPECIFIED || address.is_ipv4() == listen.is_ipv4();
+    found.iter().find(is_heard).or(found.first()).copied()
 }
 
 pub(super) fn own_record(context: &NodeContext) -> Result<NodeRecord, Error> {

@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tracing::error;
+use trine_collect::net::listen_tcp;
 use trine_raft::Multi;
 
 use super::service::NodeService;
@@ -32,7 +33,7 @@ pub(super) async fn bind(context: &NodeContext) -> io::Result<(SocketAddr, Liste
     if let Some(host) = &context.virtual_host {
         return Ok((wanted, Listener::Pipes(host.listen(wanted))));
     }
-    let listener = TcpListener::bind(wanted).await?;
+    let listener = listen_tcp(wanted)?;
     Ok((listener.local_addr()?, Listener::Tcp(listener)))
 }
 

@@ -5,6 +5,7 @@
 //! nothing is judged, because opening a whole store fails there, too.
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use tracing::warn;
@@ -158,8 +159,10 @@ fn has_files(dir: &Path) -> Result<bool, Error> {
 
 /// Nobody else is named who could have a copy of anything.
 pub(super) fn names_nobody_else(config: &ClusterConfig) -> bool {
-    let own = format!("{}:{}", config.advertise_host, config.gossip_listen.port());
-    config.join.iter().all(|seed| *seed == own)
+    let own = trine_collect::net::host_and_port(&config.advertise_host, config.gossip_listen.port());
+    // An IPv6 address has many spellings.
+    let numeric = own.parse::<SocketAddr>().ok();
+    config.join.iter().all(|seed| *seed == own || numeric.is_some() && seed.parse::<SocketAddr>().ok() == numeric)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tracing::debug;
 use trine_collect::kubernetes::peers::{Lister, Pod};
+use trine_collect::net::resolve_address;
 
 use super::srv;
 use crate::error::chain;
@@ -81,9 +82,9 @@ impl Source {
     /// Addresses of all hosts that can be resolved.
     async fn resolve(&self, hosts: Vec<String>) -> Found {
         let look = async |host: String| {
-            let addresses = tokio::time::timeout(HOST_PATIENCE, tokio::net::lookup_host(host)).await;
+            let addresses = tokio::time::timeout(HOST_PATIENCE, resolve_address(&host)).await;
             let addresses = addresses.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-            told(self, addresses).map(|addresses| addresses.collect::<Vec<_>>())
+            told(self, addresses)
         };
         let found = futures::future::join_all(hosts.into_iter().map(look)).await;
         let is_complete = found.iter().all(Option::is_some);

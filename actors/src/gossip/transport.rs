@@ -11,7 +11,7 @@
 //! those sit on loopback as encoder and decoder, each talking to a socket of ours and to nobody else, and what crosses the
 //! network is framed by us. See `docs/adr/0003-gossip-behind-a-keyed-transport.md`.
 use std::collections::{BTreeSet, HashMap};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::{debug, warn};
+use trine_collect::net::{listen_udp, loopback};
 
 const MAGIC: &[u8; 5] = b"TRNG\x01";
 const HEADER_BYTES: usize = MAGIC.len() + 32;
@@ -50,7 +51,7 @@ impl Senders {
         if senders.len() >= Self::MAX {
             senders.clear();
         }
-        let (first, last) = senders.entry(SocketAddr::new(from.ip().to_canonical(), from.port())).or_insert((now, now));
+        let (first, last) = senders.entry(canonical(from)).or_insert((now, now));
         if now.duration_since(*last) > Self::STEADY {
             *first = now;
         }
@@ -113,7 +114,7 @@ const QUEUE_DATAGRAMS: usize = 64;
 #[async_trait]
 impl Transport for KeyedTransport {
     async fn open(&self, listen: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
-        let socket = UdpSocket::bind(listen).await.with_context(|| format!("listen on {listen}/udp"))?;
+        let socket = listen_udp(listen).with_context(|| format!("listen on {listen}/udp"))?;
         let socket = Arc::new(socket);
         let (tx, received) = mpsc::channel(QUEUE_DATAGRAMS);
         let receiver = Receiver {
@@ -140,7 +141,7 @@ struct Codec {
 
 impl Codec {
     async fn open() -> anyhow::Result<Self> {
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let any = SocketAddr::new(loopback(), 0);
         let (theirs, ours) = (ChitchatSocket::open(any).await?, UdpSocket::bind(any).await?);
         let (theirs_at, ours_at) = (theirs.local_addr()?, ours.local_addr()?);
         Ok(Self { theirs, theirs_at, ours, ours_at })
@@ -225,6 +226,7 @@ impl Receiver {
                 }
             };
             self.senders.note(from_addr, Instant::now());
+            let from_addr = canonical(from_addr);
             if self.tx.send(RecvOutcome { from_addr, envelope, num_bytes_received }).await.is_err() {
                 return;
             }
@@ -245,6 +247,12 @@ impl Drop for KeyedSocket {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+/// A socket for both families shows an IPv4 sender as `::ffff:…`, but gossip knows that peer by its IPv4 address.
+fn canonical(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
 }
 
 /// Frames one message.
@@ -272,6 +280,10 @@ impl Socket for KeyedSocket {
         let sent = async {
             let n = self.codec.encode(envelope, &mut self.buf).await?;
             let frame = self.keys.seal(&self.buf[..n]);
+            let to = match (self.socket.local_addr()?, to) {
+                (SocketAddr::V6(_), SocketAddr::V4(to)) => (to.ip().to_ipv6_mapped(), to.port()).into(),
+                _ => to,
+            };
             anyhow::Ok(self.socket.send_to(&frame, to).await?)
         };
         match sent.await {
@@ -321,7 +333,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_with_another_key_is_told_once() {
         let (ours, theirs) = (KeyedTransport::new(&["a".into()]), KeyedTransport::new(&["b".into()]));
-        let loopback = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let loopback = SocketAddr::new(loopback(), 0);
         let node = ours.open(loopback).await.unwrap();
         let stranger = UdpSocket::bind(loopback).await.unwrap();
         let mut buf = [0; 100];

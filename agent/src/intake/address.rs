@@ -1,9 +1,10 @@
 //! The address of a listener, and its socket.
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::{fmt, io};
 
 use serde::{Deserialize, Deserializer, de};
 use tokio::net::{TcpListener, UdpSocket};
+use trine_collect::net;
 
 use super::error::Error;
 
@@ -16,27 +17,26 @@ pub struct Address {
 
 impl Address {
     pub(crate) async fn listen_tcp(&self) -> Result<(TcpListener, SocketAddr), Error> {
-        self.open(TcpListener::bind, TcpListener::local_addr).await
+        self.open(net::listen_tcp, TcpListener::local_addr).await
     }
 
     pub(crate) async fn listen_udp(&self) -> Result<(UdpSocket, SocketAddr), Error> {
-        self.open(UdpSocket::bind, UdpSocket::local_addr).await
+        self.open(net::listen_udp, UdpSocket::local_addr).await
     }
 
-    async fn open<S, F: Future<Output = io::Result<S>>>(
+    /// Listens on the first address of the host that this machine has.
+    async fn open<S>(
         &self,
-        bind: impl Fn((String, u16)) -> F,
-        local: impl Fn(&S) -> io::Result<SocketAddr>,
+        listen: fn(SocketAddr) -> io::Result<S>,
+        local: fn(&S) -> io::Result<SocketAddr>,
     ) -> Result<(S, SocketAddr), Error> {
-        let host = self.host.trim_start_matches('[').trim_end_matches(']');
-        let first = if host.is_empty() { Ipv6Addr::UNSPECIFIED.to_string() } else { host.to_owned() };
-        let mut bound = bind((first, self.port)).await;
-        // A machine may lack IPv6.
-        if host.is_empty() && bound.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::AddrInUse) {
-            bound = bind((Ipv4Addr::UNSPECIFIED.to_string(), self.port)).await;
+        let failed = |source| Error::Listen { address: self.to_string(), source };
+        let host = if self.host.is_empty() { "::" } else { self.host.as_str() };
+        let mut bound = Err(io::ErrorKind::AddrNotAvailable.into());
+        for address in net::resolve(host, self.port).await.map_err(failed)? {
+            bound = bound.or_else(|_| listen(address));
         }
-        let opened = bound.and_then(|socket| local(&socket).map(|address| (socket, address)));
-        opened.map_err(|source| Error::Listen { address: self.to_string(), source })
+        bound.and_then(|socket| local(&socket).map(|address| (socket, address))).map_err(failed)
     }
 }
 
@@ -48,7 +48,7 @@ impl From<SocketAddr> for Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}:{}", self.host, self.port)
+        out.write_str(&net::host_and_port(&self.host, self.port))
     }
 }
 

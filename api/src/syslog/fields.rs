@@ -24,7 +24,7 @@ impl<'a> Fields<'a> {
         if policy.adds_levels() && !message.level.is_empty() {
             fields.metadata.push((DETECTED_LEVEL.into(), message.level.into()));
         }
-        let host = if message.host.is_empty() { from.to_string().into() } else { message.host.into() };
+        let host = if message.host.is_empty() { from.to_canonical().to_string().into() } else { message.host.into() };
         fields.add("host".into(), host, Place::Label, policy);
         let of_service = if policy.service_labels.is_empty() { Place::Nowhere } else { Place::Label };
         for (name, value, usual) in [

@@ -27,10 +27,6 @@ impl Meta {
     }
 }
 
-pub(super) fn host_and_port(host: &str, port: u64) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
 /// Reads a field for which Go writes `null` when it is empty.
 pub(super) fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)

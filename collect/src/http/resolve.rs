@@ -6,19 +6,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
-use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
+use hyper_util::client::legacy::connect::dns::Name;
 use tower::Service;
 
-/// The system's resolver. Its order holds until the first turn.
+use crate::net::resolve;
+
+/// The resolver of a client. Its order holds until the first turn.
 #[derive(Clone)]
 pub(super) struct Resolver {
-    system: GaiResolver,
     turns: Arc<AtomicUsize>,
 }
 
 impl Resolver {
     pub(super) fn new() -> Self {
-        Self { system: GaiResolver::new(), turns: Arc::default() }
+        Self { turns: Arc::default() }
     }
 
     /// Puts the next address first, also for all clones.
@@ -32,22 +33,18 @@ impl Service<Name> for Resolver {
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.system.poll_ready(cx)
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, name: Name) -> Self::Future {
         let turns = self.turns.load(Ordering::Relaxed);
-        let name = match spelled_out(name.as_str()).map(|text| text.parse()) {
-            Some(Ok(spelled)) => spelled,
-            _ => name,
-        };
-        let found = self.system.call(name);
-        Box::pin(async move { Ok(turned(found.await?.collect(), turns).into_iter()) })
+        let host = spelled_out(name.as_str()).unwrap_or_else(|| name.as_str().to_owned());
+        Box::pin(async move { Ok(turned(resolve(&host, 0).await?, turns).into_iter()) })
     }
 }
 
-/// Rewrites the hosts of a URL that the system does not know: the empty one, and an IPv6 address with a zone.
+/// Rewrites the hosts of a URL that the resolver does not know: the empty one, and an IPv6 address with a zone.
 fn spelled_out(host: &str) -> Option<String> {
     if host.is_empty() {
         return Some(Ipv4Addr::LOCALHOST.to_string());

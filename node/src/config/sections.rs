@@ -18,7 +18,7 @@ pub(crate) struct NodeConfig {
     /// Zone of this node, such as a data centre. The replicas of a shard are in different zones if there are enough. Empty: the
     /// zone that `k8s:` in `cluster.join` finds.
     pub(crate) zone: String,
-    /// Host under which the other nodes reach this one. Empty: the host of `listen.rpc`, or 127.0.0.1.
+    /// Host name, IPv4 or IPv6 address under which the other nodes reach this one. Empty: the host of `listen.rpc`, or loopback.
     pub(crate) advertise: String,
     /// Memory budget, in bytes or as `"512MiB"`: at least 128 MiB. 0: half of the limit of the cgroup or the machine.
     #[serde(deserialize_with = "size::deserialize")]
@@ -49,7 +49,8 @@ impl Default for NodeConfig {
 }
 
 /// Listeners as `address:port`. The address is an IP address, not a name. An empty string turns a listener off, but
-/// `http`, `rpc` and `gossip` must stay on.
+/// `http`, `rpc` and `gossip` must stay on. `[::]` listens on IPv4 and, if the machine has it, on IPv6. So does `0.0.0.0` with
+/// `cluster.stateful_set`, or if `node.advertise` leads to IPv6 first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ListenConfig {

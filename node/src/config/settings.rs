@@ -100,7 +100,7 @@ impl Config {
             rpc_listen: address("listen.rpc", &self.listen.rpc)?,
             gossip_listen: address("listen.gossip", &self.listen.gossip)?,
             advertise_host: self.node.advertise.clone(),
-            http_advertise: format!("{}:{}", self.node.advertise, http.port()),
+            http_advertise: trine_collect::net::host_and_port(&self.node.advertise, http.port()),
             join: self.cluster.join.clone(),
             bootstrap_expect: self.cluster.bootstrap_expect,
             cluster_keys: self.cluster.keys()?,

@@ -2,8 +2,9 @@
 use serde::Deserialize;
 
 use crate::discovery::api::decode;
-use crate::discovery::meta::{Meta, host_and_port, nullable};
+use crate::discovery::meta::{Meta, nullable};
 use crate::discovery::{ADDRESS, Labels, TargetGroup};
+use crate::net::host_and_port;
 
 const PREFIX: &str = "__meta_consul_";
 

@@ -6,8 +6,9 @@ use serde::Deserialize;
 use crate::config::discovery::DockerSdConfig;
 use crate::discovery::api::{ApiError, MEMORY_BYTES_MAX, decode};
 use crate::discovery::list::memory_bytes;
-use crate::discovery::meta::{Meta, host_and_port, nullable};
+use crate::discovery::meta::{Meta, nullable};
 use crate::discovery::{ADDRESS, Labels, TargetGroup};
+use crate::net::host_and_port;
 
 const PREFIX: &str = "__meta_docker_";
 /// Longest chain of containers in which each shares the network of the next. It ends a circle.
