@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::connect::Store;
 use crate::download::{Download, fetch_or_empty};
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::{Location, Service};
 use crate::upload::Upload;
 
 const PAGE_OBJECTS: usize = 1_000;
@@ -49,6 +49,13 @@ impl Bucket {
 
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Whether the answers so far show that deleted objects stay, as old versions or by soft deletion.
+    ///
+    /// GCS always counts, because it keeps them for seven days by default, and its answers do not tell.
+    pub fn keeps_deleted(&self) -> bool {
+        self.location.service == Service::Gcs || self.client.keeps_deleted(&self.location.bucket)
     }
 
     /// Begins to read an object. Returns `None` if the store says that it does not exist.

@@ -106,9 +106,13 @@ impl Client {
             stores.clear();
         }
         if !stores.contains_key(bucket) {
-            stores.insert(bucket.to_owned(), connector.connect(self.0.home.service, bucket, built_with)?);
+            stores.insert(bucket.to_owned(), connector.connect(&self.0.home, bucket, built_with)?);
         }
         Ok(stores[bucket].clone())
+    }
+
+    pub(crate) fn keeps_deleted(&self, bucket: &str) -> bool {
+        self.0.connector.transport.keeps_deleted(bucket)
     }
 
     /// Blocks until the work is done.

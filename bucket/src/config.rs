@@ -18,7 +18,7 @@ pub struct ObjectStoreConfig {
     pub enable_tier: bool,
     /// URL of the server, such as `http://minio:9000` [default: that of AWS, Google or Azure].
     pub endpoint: String,
-    /// S3: region of the bucket [default: `AWS_REGION`, `AWS_DEFAULT_REGION` or `us-east-1`].
+    /// S3: region of the bucket. A bucket elsewhere is followed [default: `AWS_REGION`, `AWS_DEFAULT_REGION` or `us-east-1`].
     pub region: String,
     /// S3: put the bucket before the host of `endpoint`, and not into the path.
     pub virtual_hosted: bool,

@@ -1,21 +1,21 @@
 //! Builds the client of one bucket.
-//!
-//! `object_store` falls back to the metadata address if a source of credentials is incomplete. So each mode here either
-//! gives it a whole source, or fails.
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AwsCredentialProvider};
 use object_store::azure::MicrosoftAzureBuilder;
+use object_store::azure::authority_hosts::AZURE_PUBLIC_CLOUD;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 
 use crate::config::{Mode, ObjectStoreConfig};
+use crate::credentials::{AwsSource, AzureSource, IdentityRoute, sts_url};
 use crate::error::Error;
-use crate::location::{Service, is_label};
+use crate::location::{Location, Service, is_label};
+use crate::s3::S3Route;
 use crate::secrets::{Secrets, Variables};
-use crate::transport::{Route, Transport};
+use crate::transport::{Link, PlainRoute, Transport};
 
 pub(crate) const RETRIES_MAX: usize = 5;
 
@@ -34,15 +34,15 @@ pub(crate) struct Connector {
 
 impl Connector {
     /// Sends no request.
-    pub(crate) fn connect(&self, service: Service, bucket: &str, secrets: &Secrets) -> Result<Arc<dyn Store>, Error> {
-        match service {
-            Service::S3 => self.s3(bucket, secrets),
+    pub(crate) fn connect(&self, home: &Location, bucket: &str, secrets: &Secrets) -> Result<Arc<dyn Store>, Error> {
+        match home.service {
+            Service::S3 => self.s3(bucket, bucket == home.bucket, secrets),
             Service::Gcs => self.gcs(bucket, secrets),
             Service::Azure => self.azure(bucket, secrets),
         }
     }
 
-    fn s3(&self, bucket: &str, secrets: &Secrets) -> Result<Arc<dyn Store>, Error> {
+    fn s3(&self, bucket: &str, is_home: bool, secrets: &Secrets) -> Result<Arc<dyn Store>, Error> {
         let Self { config, variables, .. } = self;
         let regions = [Some(&*config.region), variables.get("AWS_REGION"), variables.get("AWS_DEFAULT_REGION")];
         let region = regions.into_iter().flatten().find(|region| is_label(region)).unwrap_or("us-east-1");
@@ -52,8 +52,20 @@ impl Connector {
         if is_virtual {
             endpoint = endpoint.replacen("://", &format!("://{bucket}."), 1);
         }
+        let credentials = self.s3_credentials(region, secrets)?;
+        let route = S3Route {
+            transport: self.transport.clone(),
+            credentials: credentials.clone(),
+            bucket: bucket.to_owned(),
+            is_home,
+            configured_region: region.to_owned(),
+            region: region.to_owned().into(),
+        };
+        // The route signs, because only it knows the bucket's region.
         let builder = AmazonS3Builder::new()
-            .with_http_connector(Route::new(self.transport.clone(), &endpoint)?)
+            .with_http_connector(Link::new(route))
+            .with_credentials(credentials)
+            .with_skip_signature(true)
             .with_retry(self.retry())
             .with_bucket_name(bucket)
             .with_region(region)
@@ -66,45 +78,29 @@ impl Connector {
             "customer-key" => builder.with_ssec_encryption(&secrets.customer_key),
             _ => builder,
         };
-        let builder = self.s3_credentials(secrets)?.into_iter().fold(builder, |builder, (key, value)| match value {
-            Some(value) => builder.with_config(key, value),
-            None => builder,
-        });
         Ok(Arc::new(builder.build()?))
     }
 
-    fn s3_credentials<'a>(&'a self, secrets: &'a Secrets) -> Result<Vec<(AmazonS3ConfigKey, Option<&'a str>)>, Error> {
-        use AmazonS3ConfigKey as Key;
-        let variables = &self.variables;
-        let required = |name| variables.require(name).map(Some);
-        Ok(match self.mode {
-            Mode::S3WebIdentity => vec![
-                (Key::RoleArn, required("AWS_ROLE_ARN")?),
-                (Key::WebIdentityTokenFile, required("AWS_WEB_IDENTITY_TOKEN_FILE")?),
-                (Key::RoleSessionName, variables.get("AWS_ROLE_SESSION_NAME").or(Some("trine"))),
-                (Key::StsEndpoint, variables.get("AWS_ENDPOINT_URL_STS")),
-            ],
-            Mode::S3Container => vec![
-                (Key::ContainerCredentialsFullUri, required("AWS_CONTAINER_CREDENTIALS_FULL_URI")?),
-                (Key::ContainerAuthorizationTokenFile, required("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")?),
-            ],
-            Mode::S3Metadata => {
-                let endpoint = variables.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-                vec![(Key::MetadataEndpoint, endpoint.map(|url| url.trim_end_matches('/')))]
-            }
-            _ => vec![
-                (Key::AccessKeyId, Some(&*secrets.id)),
-                (Key::SecretAccessKey, Some(&*secrets.key)),
+    fn s3_credentials(&self, region: &str, secrets: &Secrets) -> Result<AwsCredentialProvider, Error> {
+        let Self { config, variables, .. } = self;
+        let sts = sts_url(variables, region, false);
+        let source = match self.mode {
+            Mode::S3WebIdentity => AwsSource::WebIdentity { sts: &sts },
+            Mode::S3Container => AwsSource::Container,
+            Mode::S3Metadata => AwsSource::Metadata,
+            _ => {
                 // The token belongs to the keys of the environment.
-                (Key::Token, variables.get("AWS_SESSION_TOKEN").filter(|_| self.config.access_key_id_file.is_empty())),
-            ],
-        })
+                let token = variables.get("AWS_SESSION_TOKEN").filter(|_| config.access_key_id_file.is_empty());
+                AwsSource::Keys { id: &secrets.id, key: &secrets.key, token }
+            }
+        };
+        source.provider(variables, self.identity_route())
     }
 
     fn gcs(&self, bucket: &str, secrets: &Secrets) -> Result<Arc<dyn Store>, Error> {
         let endpoint = self.endpoint("https://storage.googleapis.com");
         let builder = GoogleCloudStorageBuilder::new()
-            .with_http_connector(Route::new(self.transport.clone(), &endpoint)?)
+            .with_http_connector(Link::new(PlainRoute::new(self.transport.clone(), bucket, &endpoint)?))
             .with_retry(self.retry())
             .with_bucket_name(bucket)
             .with_base_url(&endpoint)
@@ -121,7 +117,7 @@ impl Connector {
         let Self { config, variables, .. } = self;
         let endpoint = self.endpoint(&format!("https://{}.blob.core.windows.net", config.account));
         let mut builder = MicrosoftAzureBuilder::new()
-            .with_http_connector(Route::new(self.transport.clone(), &endpoint)?)
+            .with_http_connector(Link::new(PlainRoute::new(self.transport.clone(), bucket, &endpoint)?))
             .with_retry(self.retry())
             .with_account(&config.account)
             .with_container_name(bucket)
@@ -129,31 +125,20 @@ impl Connector {
         if !secrets.customer_key.is_empty() {
             builder = builder.with_encryption_key(&secrets.customer_key);
         }
-        match self.mode {
-            Mode::AzureWebIdentity => {
-                let authority = variables.get("AZURE_AUTHORITY_HOST").unwrap_or("https://login.microsoftonline.com");
-                builder = builder
-                    .with_credential_type("workload_identity")
-                    .with_client_id(variables.require("AZURE_CLIENT_ID")?)
-                    .with_tenant_id(variables.require("AZURE_TENANT_ID")?)
-                    .with_federated_token_file(variables.require("AZURE_FEDERATED_TOKEN_FILE")?)
-                    .with_authority_host(authority.trim_end_matches('/'));
-            }
-            Mode::AzureMetadata => {
-                builder = builder.with_credential_type("managed_identity");
-                if let Some(id) = variables.get("AZURE_CLIENT_ID") {
-                    builder = builder.with_client_id(id);
-                }
-                if let Some(endpoint) = variables.get("IDENTITY_ENDPOINT") {
-                    builder = builder.with_msi_endpoint(endpoint);
-                }
-            }
+        let source = match self.mode {
+            Mode::AzureWebIdentity => AzureSource::from_pod(variables, None)?,
+            Mode::AzureMetadata => AzureSource::Managed { client: variables.get("AZURE_CLIENT_ID") },
             _ => {
                 let built = builder.with_credential_type("access_key").with_access_key(&secrets.key).build();
                 return Ok(Arc::new(built.map_err(|_| Error::BadKey { key: "account_key_file", form: "Base64" })?));
             }
-        }
-        Ok(Arc::new(builder.build()?))
+        };
+        let credentials = source.provider(variables, AZURE_PUBLIC_CLOUD, self.identity_route(), self.retry())?;
+        Ok(Arc::new(builder.with_credentials(credentials).build()?))
+    }
+
+    fn identity_route(&self) -> IdentityRoute {
+        IdentityRoute { transport: self.transport.clone(), scope: None }
     }
 
     fn endpoint(&self, default: &str) -> String {

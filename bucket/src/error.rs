@@ -11,7 +11,7 @@ pub enum Error {
     #[error("a key is missing; set object_store.{key} or the variable {variable}")]
     NoKey { key: &'static str, variable: &'static str },
     #[error(
-        "the variable {variable} is missing; bind the pod's service account to a role and restart the pod, or change object_store.credentials"
+        "the variable {variable} is missing; give the pod or task a role and restart it, or change object_store.credentials"
     )]
     NoIdentity { variable: &'static str },
     /// The path is left out, because people write the key itself in its place.
@@ -55,6 +55,11 @@ impl Error {
     /// Whether the store itself says that the object does not exist. A missing bucket and a proxy's 404 do not count.
     pub(crate) fn is_absent(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.is_absent())
+    }
+
+    /// Wraps the error for a trait of `object_store`. [`From`] finds it again.
+    pub(crate) fn into_foreign(self) -> object_store::Error {
+        object_store::Error::Generic { store: "identity", source: Box::new(self) }
     }
 
     pub(crate) fn unexpected(reason: impl ToString) -> Self {

@@ -11,6 +11,26 @@ use crate::location::is_label;
 /// Bytes of a body that are searched for the code.
 const SEARCHED_BYTES_MAX: usize = 16 << 10;
 
+/// Codes of passing failures, whatever their status. Amazon's STS sends its own with 400.
+const TRANSIENT_CODES: [&str; 15] = [
+    "BadDigest",
+    "IDPCommunicationError",
+    "InternalError",
+    "InvalidBlockList",
+    "KMS.ThrottlingException",
+    // An upload is gone if the answer to its completion was lost.
+    "NoSuchUpload",
+    "OperationAborted",
+    "RequestLimitExceeded",
+    "RequestTimeout",
+    "SlowDown",
+    "Throttling",
+    "ThrottlingException",
+    "TooManyRequestsException",
+    "XAmzContentSHA256Mismatch",
+    "temporarily_unavailable",
+];
+
 /// A server's refusal.
 #[derive(Clone, Debug)]
 pub struct Refusal {
@@ -41,19 +61,16 @@ impl Refusal {
     }
 
     pub(crate) fn is_transient(&self) -> bool {
-        // An upload is gone if the answer to its completion was lost.
         matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504)
-            || matches!(
-                self.code.as_deref(),
-                Some(
-                    "RequestTimeout"
-                        | "XAmzContentSHA256Mismatch"
-                        | "NoSuchUpload"
-                        | "InvalidBlockList"
-                        | "InternalError"
-                        | "SlowDown"
-                )
-            )
+            // The identity service of an Azure machine answers so while it is updated.
+            || (!self.is_store && self.status == StatusCode::GONE)
+            || self.code.as_deref().is_some_and(|code| TRANSIENT_CODES.contains(&code))
+    }
+
+    /// The region that the store names in a refusal that may be about the region. It fits into a host name.
+    pub(crate) fn expected_region(&self) -> Option<&str> {
+        let region = self.region.as_deref().filter(|region| !region.contains(['.', ':']))?;
+        (self.is_store && matches!(self.status.as_u16(), 301 | 307 | 400)).then_some(region)
     }
 
     pub(crate) fn may_concern_one_object(&self) -> bool {
@@ -67,6 +84,9 @@ impl Refusal {
     fn remedy(&self) -> String {
         let text = match (self.status.as_u16(), self.code.as_deref().unwrap_or_default()) {
             _ if self.is_transient() => "the server is overloaded or down, so try again later",
+            (_, "invalid_client" | "InvalidClientTokenId" | "SignatureDoesNotMatch") if !self.is_store => {
+                "check the credentials"
+            }
             _ if !self.is_store => "check that the role trusts this workload's identity",
             (_, "NoSuchBucket" | "ContainerNotFound") => "create the bucket, or correct its name",
             (_, "NoSuchKey") => "take the bucket out of object_store.endpoint",
@@ -83,10 +103,13 @@ impl Refusal {
                 | "IllegalLocationConstraintException"
                 | "InvalidRegion",
             ) => {
-                return format!(
-                    "set object_store.region to {}",
-                    self.region.as_deref().unwrap_or("that of the bucket")
-                );
+                // A change of the region alone would cut the other buckets off.
+                return match &self.region {
+                    Some(region) => format!("object_store.endpoint does not serve the bucket's region {region}"),
+                    None => {
+                        "choose a bucket in object_store.region, because the store names no other region".to_owned()
+                    }
+                };
             }
             (_, "InvalidObjectState" | "BlobArchived") => {
                 "restore the object, and remove the bucket's rule that archives it"

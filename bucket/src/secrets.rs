@@ -1,5 +1,6 @@
 //! Keys from files and from the environment.
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read};
 
@@ -23,6 +24,12 @@ impl FromIterator<(String, String)> for Variables {
             |name: &str| ["AWS_", "AZURE_", "GOOGLE_", "IDENTITY_"].iter().any(|start| name.starts_with(start));
         let ours = all.into_iter().filter(|(name, value)| is_ours(name) && !value.trim().is_empty());
         Self(ours.map(|(name, value)| (name, Secret::new(value.trim()))).collect())
+    }
+}
+
+impl FromIterator<(OsString, OsString)> for Variables {
+    fn from_iter<T: IntoIterator<Item = (OsString, OsString)>>(all: T) -> Self {
+        all.into_iter().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
     }
 }
 

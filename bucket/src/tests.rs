@@ -1,5 +1,7 @@
 //! The client against a store in memory: its requests, and its failures.
+mod clouds;
 mod identity;
+mod signer;
 
 use std::io::{Read, Write};
 

@@ -1,4 +1,5 @@
 //! The way of every request to a store or an identity service: its bounds, its counts, and the form of its failure.
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -80,18 +81,39 @@ pub(crate) struct Transport {
     timeout: Duration,
     pub(crate) open: Throttle,
     counts: Mutex<[Count; Operation::ALL.len()]>,
+    /// The buckets that have shown that they keep deleted objects. Only a successful write or deletion adds one.
+    keeping: Mutex<BTreeSet<String>>,
 }
 
 impl Transport {
     pub(crate) fn new(exchange: Exchange, timeout: Duration) -> Self {
-        Self { exchange, timeout, open: Throttle::default(), counts: Mutex::default() }
+        Self { exchange, timeout, open: Throttle::default(), counts: Mutex::default(), keeping: Mutex::default() }
     }
 
     pub(crate) fn count(&self, operation: Operation) -> Count {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)[operation as usize]
     }
 
-    async fn send(&self, request: Request<Bytes>, operation: Operation) -> Result<Response<Bytes>, Error> {
+    pub(crate) fn keeps_deleted(&self, bucket: &str) -> bool {
+        self.keeping.lock().unwrap_or_else(PoisonError::into_inner).contains(bucket)
+    }
+
+    pub(crate) async fn send_to_bucket(&self, bucket: &str, request: Request<Bytes>) -> Result<Response<Bytes>, Error> {
+        let operation = match *request.method() {
+            Method::GET if request.headers().contains_key(RANGE) => Operation::Read,
+            Method::GET => Operation::List,
+            Method::DELETE => Operation::Delete,
+            _ if has_parameter(&request, "comp=batch") => Operation::Delete,
+            _ => Operation::Write,
+        };
+        let answer = self.send(request, operation).await?;
+        if matches!(operation, Operation::Write | Operation::Delete) && shows_keeping(&answer) {
+            self.keeping.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket.to_owned());
+        }
+        Ok(answer)
+    }
+
+    pub(crate) async fn send(&self, request: Request<Bytes>, operation: Operation) -> Result<Response<Bytes>, Error> {
         let server = server_of(request.uri());
         let is_store = operation != Operation::Identity;
         let sent_bytes = request.body().len();
@@ -117,56 +139,83 @@ impl Transport {
     }
 }
 
-/// The transport as `object_store` sees it, for one bucket.
-#[derive(Clone)]
-pub(crate) struct Route {
+/// The steps between a request of `object_store` and the transport.
+#[async_trait]
+pub(crate) trait Route: Send + Sync {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, Error>;
+}
+
+/// Passes the requests for one bucket on unchanged.
+pub(crate) struct PlainRoute {
     transport: Arc<Transport>,
+    bucket: String,
     /// Host and port of the store. Any other server is an identity service.
     store: String,
 }
 
-impl Route {
-    pub(crate) fn new(transport: Arc<Transport>, endpoint: &str) -> Result<Self, Error> {
-        Ok(Self { transport, store: server_of(&endpoint.parse().map_err(Error::unexpected)?) })
+impl PlainRoute {
+    pub(crate) fn new(transport: Arc<Transport>, bucket: &str, endpoint: &str) -> Result<Self, Error> {
+        let store = server_of(&endpoint.parse().map_err(Error::unexpected)?);
+        Ok(Self { transport, bucket: bucket.to_owned(), store })
     }
+}
 
-    fn operation(&self, request: &Request<Bytes>) -> Operation {
-        match *request.method() {
-            _ if server_of(request.uri()) != self.store => Operation::Identity,
-            Method::GET if request.headers().contains_key(RANGE) => Operation::Read,
-            Method::GET => Operation::List,
-            Method::DELETE => Operation::Delete,
-            _ if has_parameter(request, "comp=batch") => Operation::Delete,
-            _ => Operation::Write,
+#[async_trait]
+impl Route for PlainRoute {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, Error> {
+        if server_of(request.uri()) == self.store {
+            self.transport.send_to_bucket(&self.bucket, request).await
+        } else {
+            self.transport.send(request, Operation::Identity).await
         }
     }
 }
 
-impl fmt::Debug for Route {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.store)
+/// A route as `object_store` sees it.
+#[derive(Clone)]
+pub(crate) struct Link(Arc<dyn Route>);
+
+impl Link {
+    pub(crate) fn new(route: impl Route + 'static) -> Self {
+        Self(Arc::new(route))
     }
 }
 
-impl HttpConnector for Route {
+impl fmt::Debug for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Link")
+    }
+}
+
+impl HttpConnector for Link {
     fn connect(&self, _options: &object_store::ClientOptions) -> object_store::Result<client::HttpClient> {
         Ok(client::HttpClient::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl HttpService for Route {
+impl HttpService for Link {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, client::HttpError> {
         let (head, body) = request.into_parts();
         let request = Request::from_parts(head, body.collect().await?.to_bytes());
-        let operation = self.operation(&request);
         // `object_store` retries only the first kind. All our requests are safe to retry, because none has a condition.
-        match self.transport.send(request, operation).await {
+        match self.0.send(request).await {
             Ok(answer) => Ok(answer.map(Into::into)),
             Err(error) if error.is_transient() => Err(client::HttpError::new(HttpErrorKind::Request, error)),
             Err(error) => Err(client::HttpError::new(HttpErrorKind::Unknown, error)),
         }
     }
+}
+
+/// Whether the answer to a write or a deletion shows versions or soft deletion.
+fn shows_keeping(answer: &Response<Bytes>) -> bool {
+    let header = |name: &str| answer.headers().get(name).and_then(|value| value.to_str().ok());
+    // Azure deletes in batches, whose answers have the headers of each object in their body.
+    let soft = b"x-ms-delete-type-permanent: false";
+    header("x-amz-version-id").is_some_and(|id| !matches!(id, "" | "null"))
+        || header("x-amz-delete-marker") == Some("true")
+        || header("x-ms-version-id").is_some()
+        || answer.body().windows(soft.len()).any(|window| window.eq_ignore_ascii_case(soft))
 }
 
 fn server_of(uri: &Uri) -> String {

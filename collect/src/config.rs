@@ -40,6 +40,8 @@ pub use super::secret::Secret;
 use super::section::{Ignored, empty};
 pub use super::section::{Invalid, Place};
 
+pub use self::remote_write::identity;
+
 section! {
     /// The whole file.
     #[derive(Default)]

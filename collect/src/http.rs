@@ -73,6 +73,8 @@ pub enum HttpError {
     TokenRefused(StatusCode),
     #[error("the answer of the token server has no token")]
     Token(#[source] serde_json::Error),
+    #[error("sign the request")]
+    Sign(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
 /// Limits of one request.

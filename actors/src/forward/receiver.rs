@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
+use trine_bucket::Signer;
 use trine_collect::config::{Invalid, RemoteWriteConfig};
 use trine_collect::http::{HttpClient, HttpError, HttpLimits};
 
@@ -47,6 +48,7 @@ pub(super) struct Receiver {
     pub(super) turns: Semaphore,
     open_requests: Semaphore,
     client: HttpClient,
+    signer: Option<Signer>,
     head: Request<()>,
     state: Mutex<State>,
 }
@@ -84,6 +86,7 @@ impl Receiver {
         let at_once = config.queue_config.max_shards.min(REQUESTS_AT_ONCE_MAX) as usize;
         let mut client = HttpClient::new(&config.http).map_err(|error| chain(&error))?;
         client.keep_idle(at_once);
+        let signer = Signer::new(&config, std::env::vars_os().collect()).map_err(|error| error.to_string())?;
         Ok(Self {
             id,
             config,
@@ -92,6 +95,7 @@ impl Receiver {
             turns: Semaphore::new(SHARDS_AT_ONCE),
             open_requests: Semaphore::new(at_once),
             client,
+            signer,
             head,
             state: Mutex::default(),
         })
@@ -244,6 +248,9 @@ impl Receiver {
         let mut request = self.head.clone().map(|()| body);
         if attempt > 0 {
             request.headers_mut().insert("retry-attempt", attempt.into());
+        }
+        if let Some(signer) = &self.signer {
+            signer.sign(&mut request).await.map_err(|error| HttpError::Sign(error.into()))?;
         }
         let timeout = Duration::from_millis(self.config.remote_timeout.0);
         let began = Instant::now();

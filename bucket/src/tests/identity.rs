@@ -1,11 +1,15 @@
-//! Sources of credentials. A recorder stands in for the network, so these tests open no socket.
+//! Sources of credentials. A recorder stands in for the network, or a mock on loopback for the identity service.
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
+use object_store::aws::AmazonS3ConfigKey;
 
 use super::*;
-use crate::transport::Exchange;
+use crate::credentials::{AwsSource, IdentityRoute};
+use crate::transport::{Exchange, Transport};
 
 const STORE: &str = "127.0.0.1:1";
 const IDENTITY: &str = "127.0.0.1:2";
@@ -24,7 +28,7 @@ const SOURCES: [(&str, &str, &str, &str); 5] = [
     ("az", "metadata", "/managed", "Bearer granted"),
 ];
 
-fn grant(path: &str) -> &'static str {
+pub(super) fn grant(path: &str) -> &'static str {
     match path {
         "/sts" => {
             "<Response><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>granted</AccessKeyId>\
@@ -102,5 +106,68 @@ fn a_refusal_names_the_identity_service_and_not_the_token() {
         let text = outcome.unwrap_err().to_string();
         assert!(text.starts_with(&format!("the identity service {IDENTITY} answered 403")), "{text}");
         assert!(!text.contains("hush") && requests.len() == 1, "{text}: {requests:?}");
+    }
+}
+
+#[test]
+fn the_source_container_takes_the_path_of_ecs() {
+    let settings = |variables: &str| {
+        let variables: Variables = pairs(variables).collect();
+        let settings = AwsSource::Container.settings(&variables).ok()?;
+        Some((settings[0].0, settings[0].1?.to_owned()))
+    };
+    let path = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/v2/credentials/a";
+    assert_eq!(settings(path), Some((AmazonS3ConfigKey::ContainerCredentialsRelativeUri, "/v2/credentials/a".into())));
+    assert_eq!(settings(&format!("{ALL} {path}")).unwrap().0, AmazonS3ConfigKey::ContainerCredentialsFullUri);
+    assert_eq!(settings(&path.replace("=/", "=")), None);
+}
+
+/// Grants credentials that need a renewal at once. The requests with these numbers get the error `code`.
+fn failing_sts(failing: std::ops::Range<usize>, code: &'static str) -> (IdentityRoute, Arc<AtomicUsize>) {
+    let count = Arc::new(AtomicUsize::new(0));
+    let counted = count.clone();
+    let exchange: Exchange = Box::new(move |_, _| {
+        let (status, body) = if failing.contains(&counted.fetch_add(1, Ordering::Relaxed)) {
+            (400, format!("<Code>{code}</Code>"))
+        } else {
+            (200, grant("/sts").replace("2200", "2000"))
+        };
+        Box::pin(std::future::ready(Ok(Response::builder().status(status).body(body.into()).unwrap())))
+    });
+    (IdentityRoute { transport: Arc::new(Transport::new(exchange, Duration::from_secs(1))), scope: None }, count)
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_credentials_bridge_only_a_passing_failure_and_only_for_minutes() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    let variables: Variables = pairs(&ALL.replace("=FILE", &format!("={}", token.path().display()))).collect();
+    for (code, is_bridged) in [("IDPCommunicationError", true), ("ExpiredTokenException", false)] {
+        let (route, count) = failing_sts(1..99, code);
+        let provider = AwsSource::WebIdentity { sts: "http://127.0.0.1:2/sts" }.provider(&variables, route).unwrap();
+        provider.get_credential().await.unwrap();
+        for _ in 0..2 {
+            assert_eq!(provider.get_credential().await.is_ok(), is_bridged, "{code}");
+        }
+        assert_eq!(count.load(Ordering::Relaxed), if is_bridged { 2 } else { 3 });
+        tokio::time::advance(Duration::from_secs(5 * 60)).await;
+        assert!(provider.get_credential().await.is_err());
+    }
+}
+
+#[test]
+fn a_passing_failure_of_sts_is_retried() {
+    let (store, token) = (BucketMock::start(), tempfile::NamedTempFile::new().unwrap());
+    for (code, requests) in [("IDPCommunicationError", 2), ("Throttling", 2), ("InvalidIdentityToken", 1)] {
+        let count = AtomicUsize::new(0);
+        let sts = Mock::start(move |_| match count.fetch_add(1, Ordering::Relaxed) {
+            0 => reply(400, &[], format!("<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>")),
+            _ => reply(200, &[], grant("/sts")),
+        });
+        let variables = ALL.replace("=FILE", &format!("={}", token.path().display()));
+        let variables = pairs(&variables.replace("http://127.0.0.1:2", &sts.url)).collect();
+        let config = config(&format!("url=s3://abc credentials=web-identity endpoint={}", store.server.url));
+        let client = Client::new(&config, variables, 0).unwrap().unwrap();
+        let outcome = put(&Bucket::new(&client, client.home().clone()).unwrap(), "a", b"a");
+        assert_eq!((outcome.is_ok(), sts.requests().len()), (requests == 2, requests), "{code}: {outcome:?}");
     }
 }

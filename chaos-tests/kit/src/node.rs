@@ -43,7 +43,8 @@ impl NodeCommand {
             addresses: Addresses::own(),
             advertised: None,
             arguments: Vec::new(),
-            environment: Vec::new(),
+            // A `sigv4` without keys would otherwise ask the metadata address.
+            environment: vec![("AWS_EC2_METADATA_DISABLED".into(), "true".into())],
             wrapper: Vec::new(),
             has_shipped_defaults: false,
         }

@@ -1,6 +1,8 @@
 //! Receivers of the stored samples.
 //!
 //! Release 0.2.0 accepted any content of this section. So an error in it stops the forwarding, but never the whole file.
+pub mod identity;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -54,10 +56,8 @@ section! {
         pub metadata_config: MetadataConfig,
         #[serde(skip)]
         pub round_robin_dns: Ignored,
-        #[serde(skip)]
-        pub sigv4: Ignored,
-        #[serde(skip)]
-        pub azuread: Ignored,
+        pub sigv4: Option<identity::Sigv4>,
+        pub azuread: Option<identity::AzureAd>,
         #[serde(skip)]
         pub google_iam: Ignored,
         inline pub http: HttpClientConfig,
@@ -107,8 +107,8 @@ impl Default for RemoteWriteConfig {
             queue_config: QueueConfig::default(),
             metadata_config: MetadataConfig::default(),
             round_robin_dns: Ignored(false),
-            sigv4: Ignored(false),
-            azuread: Ignored(false),
+            sigv4: None,
+            azuread: None,
             google_iam: Ignored(false),
             // One connection of HTTP/2 would reach only one server behind a load balancer.
             http: HttpClientConfig { enable_http2: false, ..HttpClientConfig::default() },
@@ -213,10 +213,7 @@ impl RemoteWriteConfig {
         self.head()?;
         self.http.settle()?;
         self.write_relabel_configs.iter_mut().try_for_each(|rule| rule.check(names))?;
-        let signatures = [("sigv4", self.sigv4), ("azuread", self.azuread), ("google_iam", self.google_iam)];
-        if let Some((name, _)) = signatures.iter().find(|(_, present)| present.0) {
-            return Err(format!("{name} is not supported; send through a proxy that signs the requests").into());
-        }
+        self.check_identity()?;
         let numbers = [
             ("remote_timeout", self.remote_timeout.0),
             ("max_shards", self.queue_config.max_shards),
@@ -249,7 +246,7 @@ mod tests {
         for (entry, reason) in [
             ("{url: mimir}", "url must be a URL"),
             ("{name: a, url: 'http://b'}", "multiple remote write configs"),
-            ("{url: 'http://b', sigv4: {region: x}}", "sigv4 is not supported"),
+            ("{url: 'http://b', google_iam: {}}", "google_iam is not supported"),
             ("{url: 'http://b', headers: {Authorization: x}}", "reserved header"),
             ("{url: 'http://b', queue_config: {max_shards: 0}}", "max_shards must be"),
             ("{url: 'http://b', write_relabel_configs: [{action: hashmod}]}", "non-zero modulus"),

@@ -7,5 +7,6 @@ mod erasure;
 mod keeping;
 mod owners;
 pub(crate) mod proxy;
+mod signing;
 pub(crate) mod store;
 mod tier;

@@ -16,7 +16,7 @@ fn put(bucket: &Bucket, key: &str, bytes: &[u8]) -> Result<(), Error> {
     upload.finish()
 }
 
-fn round_trip(bucket: &Bucket, length: usize) {
+pub(super) fn round_trip(bucket: &Bucket, length: usize) {
     let bytes = &Vec::from_iter(0..251).repeat(length / 251 + 1)[..length];
     put(bucket, "one", bytes).unwrap();
     let mut read = Vec::new();
@@ -76,12 +76,17 @@ fn the_store_encrypts_with_the_configured_key() {
 }
 
 #[test]
+fn a_bucket_in_another_region_is_followed() {
+    let store = Store::secured_minio();
+    round_trip(&bucket(&ObjectStoreConfig { region: "us-west-2".into(), ..store.config.clone() }), 1);
+}
+
+#[test]
 fn each_wrong_setting_is_named_with_its_remedy() {
     let store = Store::secured_minio();
     let right = || store.config.clone();
     for (config, remedy) in [
         (ObjectStoreConfig { url: "s3://other".into(), ..right() }, "create the bucket"),
-        (ObjectStoreConfig { region: "us-west-2".into(), ..right() }, "set object_store.region to eu-north-1"),
         (
             ObjectStoreConfig { access_key_id_file: store.file("other", "unknown"), ..right() },
             "check the access key id",

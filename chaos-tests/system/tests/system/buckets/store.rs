@@ -33,11 +33,23 @@ impl Store {
     /// Starts the store that `TRINE_STORE` names. The default is MinIO.
     pub(crate) fn start() -> Self {
         match std::env::var("TRINE_STORE").as_deref().unwrap_or("minio") {
-            "minio" => Self::new().minio(&[]),
+            "minio" => Self::plain_minio(),
             "seaweedfs" => Self::new().seaweedfs(),
             "azurite" => Self::new().azurite(),
             other => panic!("TRINE_STORE={other} is none of minio, seaweedfs and azurite"),
         }
+    }
+
+    pub(super) fn plain_minio() -> Self {
+        Self::new().minio(&[])
+    }
+
+    /// Makes a bucket, or changes its configuration. curl signs a parameter correctly only with its `=`.
+    pub(super) fn put(&self, path: &str, body: &str, headers: &[&str]) {
+        let mut curl = self.signed_put(path, "UNSIGNED-PAYLOAD");
+        curl.args(["--data-binary", body]).args(headers.iter().flat_map(|header| ["-H", *header]));
+        let output = curl.output().unwrap();
+        assert!(output.status.success(), "{path}: {output:?}");
     }
 
     /// Starts MinIO with TLS, a region, and the key `own` for sse-kms.
@@ -123,17 +135,21 @@ impl Store {
     }
 
     fn create_bucket(&self) -> Command {
+        // The hash of an empty body.
+        self.signed_put("telemetry", "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855")
+    }
+
+    fn signed_put(&self, path: &str, body_hash: &str) -> Command {
         let ObjectStoreConfig { endpoint, region, ca_file, .. } = &self.config;
         let region = if region.is_empty() { "us-east-1" } else { region };
         let mut curl = Command::new("curl");
         curl.args(["--fail-with-body", "--silent", "--show-error", "--noproxy", "*", "--max-time", "60", "-X", "PUT"]);
         curl.args(["--aws-sigv4", &format!("aws:amz:{region}:s3"), "--user", &format!("{USER}:{SECRET}")]);
-        // The hash of an empty body.
-        curl.args(["-H", "x-amz-content-sha256: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"]);
+        curl.args(["-H", &format!("x-amz-content-sha256: {body_hash}")]);
         if !ca_file.is_empty() {
             curl.args(["--cacert", ca_file]);
         }
-        curl.arg(format!("{endpoint}/telemetry"));
+        curl.arg(format!("{endpoint}/{path}"));
         curl
     }
 

@@ -19,7 +19,7 @@ remote_write:
   queue_config: &quick {batch_send_deadline: 1s, capacity: 10000}
   metadata_config: {send_interval: 1s}
 - {url: 'NODE/api/v1/write', queue_config: *quick}
-- {url: 'RECEIVER/signed', sigv4: {region: eu}}
+- {url: 'RECEIVER/signed', google_iam: {}}
 ";
 
 #[tokio::test]
