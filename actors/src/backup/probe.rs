@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use tracing::warn;
+
 use super::directory::Directory;
 use super::error::BackupError;
 
@@ -33,6 +35,21 @@ impl Directory {
         }
         // This fails if the two nodes have different customer keys.
         self.open(&path)?;
+        self.try_removal()?;
+        if self.keeps_deleted() {
+            let remedy = "let its old versions or soft-deleted objects expire";
+            warn!(directory = self.name(), remedy, "the bucket keeps deleted objects");
+        }
+        Ok(())
+    }
+
+    /// Writes a probe and removes it. A bucket's answers then show whether it [keeps it](Self::keeps_deleted).
+    pub(crate) fn try_removal(&self) -> Result<(), BackupError> {
         self.remove(&self.write_probe()?)
+    }
+
+    /// Whether the directory is in a bucket that is known to keep deleted objects.
+    pub(crate) fn keeps_deleted(&self) -> bool {
+        self.bucket().is_some_and(trine_bucket::Bucket::keeps_deleted)
     }
 }

@@ -1,7 +1,14 @@
 //! The times by which the copies of deleted data are gone, and the copies that have no such time (ADR 0053).
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tracing::debug;
 use trine_store::model::Signal;
 
 use super::Cluster;
+use crate::backup::Directory;
+use crate::backup_jobs::blocking;
 use crate::host::level::Level;
 use crate::meta::{LineDelete, MetaState, Setting};
 
@@ -13,13 +20,16 @@ const BLOCK_MS: u64 = 10_000;
 const BYTES_PER_SECOND: u64 = 8 << 20;
 /// A large bucket expires backups every six hours, and keeps the tails of logs for two more.
 const BACKUP_UPKEEP_MS: u64 = 8 * 3_600_000;
+/// A deletion must not wait for a bucket that is down.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The bounds of a deletion in a cluster whose nodes and bucket work. Times are Unix ms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Erasure {
     /// The bound for the data directories.
     pub disks_ms: u64,
-    /// The bound with the bucket, the backups and their archived logs. `None` if no schedule expires the backups.
+    /// The bound with the bucket, the backups and their archived logs. `None` if no schedule expires the backups, or if
+    /// a bucket keeps deleted objects.
     pub last_copy_ms: Option<u64>,
     /// The copies outside the bounds, for people.
     pub outside: Vec<String>,
@@ -27,29 +37,53 @@ pub struct Erasure {
 
 impl Cluster {
     /// Returns the bounds of a deletion whose removal begins at `due_ms`.
-    pub fn erasure(&self, tenant: &str, signal: Signal, due_ms: u64) -> Erasure {
+    pub async fn erasure(&self, tenant: &str, signal: Signal, due_ms: u64) -> Erasure {
         let meta = self.context.meta();
         // A late kept copy takes a second round.
         let rounds =
             1 + u64::from(meta.savings.of(tenant).is_some_and(|own| own.has_kept) && signal != Signal::Metrics);
         let disks_ms = due_ms.saturating_add(STEPS_MS.saturating_add(self.rewrite_ms(signal)).saturating_mul(rounds));
-        self.erasure_by(disks_ms, Some(signal))
+        self.erasure_by(disks_ms, Some(signal)).await
     }
 
     /// Returns the bounds of a tenant's deletion whose removal begins at `due_ms`.
-    pub(super) fn tenant_erasure(&self, due_ms: u64) -> Erasure {
+    pub(super) async fn tenant_erasure(&self, due_ms: u64) -> Erasure {
         let rewrites_ms = Signal::ALL.into_iter().map(|signal| self.rewrite_ms(signal));
-        self.erasure_by(rewrites_ms.fold(due_ms.saturating_add(STEPS_MS), u64::saturating_add), None)
+        self.erasure_by(rewrites_ms.fold(due_ms.saturating_add(STEPS_MS), u64::saturating_add), None).await
     }
 
     /// A whole tenant has no `signal`.
-    fn erasure_by(&self, disks_ms: u64, signal: Option<Signal>) -> Erasure {
+    async fn erasure_by(&self, disks_ms: u64, signal: Option<Signal>) -> Erasure {
+        let buckets = self.probed_buckets().await;
         let meta = self.context.meta();
         let live = self.context.live();
         let down = meta.nodes.values().filter(|node| !live.contains_key(&node.id));
         let mut outside = copies_outside(&meta, signal);
         outside.extend(down.map(|node| format!("node {}, until it is back", node.name)));
-        Erasure { disks_ms, last_copy_ms: last_copy_ms(&meta, disks_ms), outside }
+        outside.extend(buckets.iter().map(copies_in_bucket));
+        let is_kept = buckets.iter().any(Directory::keeps_deleted);
+        Erasure { disks_ms, last_copy_ms: if is_kept { None } else { last_copy_ms(&meta, disks_ms) }, outside }
+    }
+
+    /// Returns the folders of backups and tier that lie in buckets, after a removal in each.
+    ///
+    /// This node may not have written there yet, and an operator can turn versioning on at any time.
+    async fn probed_buckets(&self) -> Vec<Directory> {
+        let meta = self.context.meta();
+        let names = BTreeSet::from_iter(meta.backups.directory.iter().chain(&meta.tier.folder));
+        let folders = names.into_iter().filter_map(|name| self.context.directory(name).ok());
+        let folders = Vec::from_iter(folders.filter(|folder| folder.bucket().is_some()));
+        let mut probes = Vec::new();
+        for folder in &folders {
+            let probed = folder.clone();
+            probes.push(tokio::time::timeout(PROBE_TIMEOUT, blocking(move || probed.try_removal())));
+        }
+        for outcome in join_all(probes).await {
+            if !matches!(outcome, Ok(Ok(()))) {
+                debug!(?outcome, "a receipt relies on the earlier answers of a bucket");
+            }
+        }
+        folders
     }
 
     /// Names the nodes that have yet to erase the traces of a request, once its blocks are rewritten.
@@ -87,6 +121,15 @@ fn last_copy_ms(meta: &MetaState, disks_ms: u64) -> Option<u64> {
         waits_ms.extend([2 * meta.setting(Setting::TierSweepInterval), meta.setting(Setting::TierDeleteDelay)]);
     }
     Some(waits_ms.into_iter().fold(disks_ms, u64::saturating_add))
+}
+
+fn copies_in_bucket(folder: &Directory) -> String {
+    let condition = if folder.keeps_deleted() {
+        "whose bucket keeps them until its own rules remove them"
+    } else {
+        "if its bucket has any"
+    };
+    format!("old versions, soft-deleted objects and replicas of {}, {condition}", folder.name())
 }
 
 fn copies_outside(meta: &MetaState, signal: Option<Signal>) -> Vec<String> {

@@ -61,7 +61,7 @@ impl Cluster {
         if let Some(id) = id {
             self.change_tenant(id, TenantChange::Request { tenant: tenant.clone(), made_ms, due_ms }).await?;
         }
-        let Erasure { disks_ms, last_copy_ms, mut outside } = self.tenant_erasure(due_ms);
+        let Erasure { disks_ms, last_copy_ms, mut outside } = self.tenant_erasure(due_ms).await;
         outside.extend(pins.iter().map(|cluster| format!("the pin of cluster {cluster}; see `trine admin tier`")));
         outside.extend(self.remains(&meta, &tenant, &contents));
         let copies = Copies { disks_ms, last_copy_ms, outside };

@@ -53,7 +53,7 @@ impl Keeper {
         // An outage uses up no rounds, so the metadata still knows the last record afterwards.
         let tried = async {
             self.admit(&sweep.folder).await?;
-            self.in_folder(&sweep.folder, |directory, _| directory.remove(&directory.write_probe()?)).await
+            self.in_folder(&sweep.folder, |directory, _| directory.try_removal()).await
         };
         match tried.await {
             Ok(()) => {}

@@ -68,7 +68,10 @@ fn cancellation(Receipt { id, tenant, cancel_until_ms, .. }: &Receipt) -> String
 pub(super) fn bounds(Copies { disks_ms, last_copy_ms, outside }: &Copies) -> Vec<String> {
     let last = match last_copy_ms {
         Some(ms) => format!("  the last copy, backups included, is gone by {}", time(*ms)),
-        None => "  backups keep a copy until you remove them, because they do not expire".to_owned(),
+        None => {
+            "  backups keep copies until you remove them: they do not expire, or their bucket keeps deleted objects"
+                .to_owned()
+        }
     };
     let mut lines = vec![
         "If the cluster stays healthy and keeps its settings, and apart from the exceptions below:".to_owned(),

@@ -10,3 +10,4 @@ pub(crate) mod proxy;
 mod signing;
 pub(crate) mod store;
 mod tier;
+mod versions;

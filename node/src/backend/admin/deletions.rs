@@ -76,7 +76,7 @@ impl Deletions for ClusterBackend {
                 (made_ms, made_ms.saturating_add(window_ms))
             }
         };
-        let Erasure { disks_ms, last_copy_ms, mut outside } = self.cluster.erasure(tenant, signal, due_ms);
+        let Erasure { disks_ms, last_copy_ms, mut outside } = self.cluster.erasure(tenant, signal, due_ms).await;
         outside.extend(pins.iter().map(|cluster| format!("the pin of cluster {cluster}; see `trine admin tier`")));
         if signal == Signal::Traces {
             outside.push(format!("{SPAN_METRICS} --tenant='{}'", tenant.replace('\'', r"'\''")));
