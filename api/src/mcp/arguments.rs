@@ -52,7 +52,13 @@ impl Parameter {
             (Kind::Labels, _) => r#"an object such as {"pod": "a"}"#,
             (Kind::Text, Value::Object(_) | Value::Array(_)) => "a string",
             (Kind::Word(words), _) if !words.contains(&text.as_str()) => &format!("one of {}", words.join(", ")),
-            (Kind::Count, _) if !text.parse::<u32>().is_ok_and(|count| count > 0) => "a positive whole number",
+            // JSON Schema counts 5.0 and 5e3 as integers.
+            (Kind::Count, _) => match text.parse::<f64>() {
+                Ok(count) if count.fract() == 0.0 && (1.0..=f64::from(u32::MAX)).contains(&count) => {
+                    return Ok(vec![count.to_string()]);
+                }
+                _ => "a positive whole number",
+            },
             (Kind::Switch, _) if text.parse::<bool>().is_err() => "true or false",
             _ => return Ok(vec![text]),
         };

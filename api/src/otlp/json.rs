@@ -91,6 +91,14 @@ impl<'a> Object<'a> {
         self.get(key).map_or(Ok(0), |v| signed_of(v).ok_or_else(|| bad(key, "an integer")))
     }
 
+    /// A value that may be an integer or a double, and is sent as an integer. JavaScript sends every whole number so,
+    /// even 1e21. One that 64 bits cannot hold becomes a double.
+    pub(super) fn integer<T>(self, key: &str, exact: fn(i64) -> T, large: fn(f64) -> T) -> Result<Option<T>> {
+        let whole = |value: &Value| double_of(value).filter(|number| number.fract() == 0.0).map(large);
+        let read = |value: &Value| signed_of(value).map(exact).or_else(|| whole(value));
+        self.get(key).map(|value| read(value).ok_or_else(|| bad(key, "an integer"))).transpose()
+    }
+
     pub(super) fn double(self, key: &str) -> Result<Option<f64>> {
         self.get(key).map(|v| double_of(v).ok_or_else(|| bad(key, "a number"))).transpose()
     }
@@ -217,8 +225,8 @@ fn key_value(o: Object<'_>) -> Result<KeyValue> {
 pub(super) fn any_value(o: Object<'_>) -> Result<AnyValue> {
     let value = if o.get("stringValue").is_some() {
         Some(Any::StringValue(o.string("stringValue")?))
-    } else if o.get("intValue").is_some() {
-        Some(Any::IntValue(o.signed("intValue")?))
+    } else if let Some(number) = o.integer("intValue", Any::IntValue, Any::DoubleValue)? {
+        Some(number)
     } else if o.get("boolValue").is_some() {
         Some(Any::BoolValue(o.boolean("boolValue")?))
     } else if let Some(d) = o.double("doubleValue")? {

@@ -117,8 +117,7 @@ fn exponential_point(o: Object<'_>) -> Result<ExponentialHistogramDataPoint> {
 fn number(o: Object<'_>) -> Result<NumberDataPoint> {
     let value = match o.double("asDouble")? {
         Some(d) => Some(number_data_point::Value::AsDouble(d)),
-        None if o.get("asInt").is_some() => Some(number_data_point::Value::AsInt(o.signed("asInt")?)),
-        None => None,
+        None => o.integer("asInt", number_data_point::Value::AsInt, number_data_point::Value::AsDouble)?,
     };
     Ok(NumberDataPoint {
         attributes: o.attributes("attributes")?,
@@ -133,8 +132,7 @@ fn number(o: Object<'_>) -> Result<NumberDataPoint> {
 fn exemplar(o: Object<'_>) -> Result<Exemplar> {
     let value = match o.double("asDouble")? {
         Some(d) => Some(exemplar::Value::AsDouble(d)),
-        None if o.get("asInt").is_some() => Some(exemplar::Value::AsInt(o.signed("asInt")?)),
-        None => None,
+        None => o.integer("asInt", exemplar::Value::AsInt, exemplar::Value::AsDouble)?,
     };
     Ok(Exemplar {
         filtered_attributes: o.attributes("filteredAttributes")?,
