@@ -3,32 +3,34 @@
 //! [`layer`] stands around all routes of all listeners. The table of tokens is replaced as a whole, so a check takes no lock.
 mod check;
 mod cookie;
+mod origin;
 mod rules;
 
 use std::net::IpAddr;
 
 use axum::extract::Request;
 use axum::response::Response;
-use http::header::{CONTENT_TYPE, COOKIE, HOST, ORIGIN, UPGRADE, USER_AGENT};
-use http::uri::Authority;
+use http::header::{CONTENT_TYPE, COOKIE, UPGRADE, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 
 pub(crate) use cookie::routes;
+pub(crate) use origin::{has_other_origin, refuse_origin};
 
 use trine_protocol::headers::merge_equal;
 
 use crate::credentials::{
-    AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, TokenName, short,
+    AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, Holder, READING_TOKENS, Refused, TokenName, short,
 };
 use crate::error::{ApiError, Family};
+use crate::request::completeness::make_strict;
 use crate::request::connection::Connection;
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::state::Api;
 use crate::ui;
-pub(crate) use rules::family_of;
 use rules::is_change;
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
+pub(crate) use rules::{family_of, is_otlp};
 
 /// Paths below which changes are recorded in every mode, as are all that need the scope for deletions.
 const ALWAYS_RECORDED: [&str; 4] =
@@ -45,24 +47,28 @@ pub(crate) async fn layer<F: Future<Output = Response>>(
 ) -> Response {
     // First, so that this check and the routes read the same headers.
     merge_equal(request.headers_mut());
-    if request.headers().contains_key(UPGRADE) && has_other_origin(&request) {
-        // Browsers let any page read a WebSocket, so such a page must bring a token of its own.
+    let is_websocket = request.headers().contains_key(UPGRADE);
+    // Browsers let any page read a WebSocket, and listed pages send OTLP with cookies. Such a page needs its own token.
+    if (is_websocket && has_other_origin(&request)) || is_otlp(request.uri().path()) {
         request.headers_mut().remove(COOKIE);
     }
-    if request.headers().contains_key(UPGRADE) {
-        take_tenant_from_address(&mut request);
+    let table = api.access();
+    let family = family_of(request.uri().path(), request.headers());
+    if is_websocket && let Err(refusal) = take_tenant_from_address(&table, &mut request) {
+        return refusal.respond(family);
     }
-    let path = request.uri().path();
-    let rule = match rule_of(path, request.method()) {
-        Rule::AllTenants if path == "/metrics" && api.config().open_metrics => Rule::Open,
+    if is_of_other_site(&request) {
+        return refuse_origin(&request, "a page of another site may not change anything here").respond(family);
+    }
+    let rule = match rule_of(request.uri().path(), request.method()) {
+        Rule::AllTenants if request.uri().path() == "/metrics" && api.config().open_metrics => Rule::Open,
         rule => rule,
     };
-    let family = family_of(path, request.headers());
-    if is_of_other_site(&request) {
-        let reason = "a page of another site may not change anything here".to_owned();
-        return ApiError::Forbidden(reason).respond(family);
+    // In every mode, because the token's client relies on it whether or not requests need a token.
+    if rule == Rule::Read && holder_of(&table, &request).is_some_and(Holder::is_strict) {
+        make_strict(request.headers_mut());
     }
-    let table = api.access();
+    let path = request.uri().path();
     let from = request.extensions().get::<Connection>().and_then(Connection::peer);
     let changes = is_change(path, request.method());
     match table.mode {
@@ -177,10 +183,9 @@ impl Drop for Pending<'_> {
 
 /// The record of a request without its outcome.
 fn recorded(table: &AccessTable, request: &Request, from: Option<IpAddr>, time_ns: i64) -> AuditRecord {
-    let holder = check::identify(table, request.headers(), request.extensions().get());
     AuditRecord {
         time_ns,
-        user: holder.map(|holder| holder.name.to_string()).unwrap_or_default(),
+        user: holder_of(table, request).map(|holder| holder.name.to_string()).unwrap_or_default(),
         from,
         action: short(&format!("{} {}", request.method(), request.uri().path())),
         tenant: short(header(request.headers(), TENANT_HEADER)),
@@ -190,19 +195,36 @@ fn recorded(table: &AccessTable, request: &Request, from: Option<IpAddr>, time_n
     }
 }
 
+/// The token of a request, if it has a known one.
+fn holder_of<'t>(table: &'t AccessTable, request: &Request) -> Option<&'t Holder> {
+    check::identify(table, request.headers(), request.extensions().get()).ok()
+}
+
 /// A header's value; empty when absent or not ASCII.
 fn header<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
 /// Lets the parameter `tenant` of a WebSocket stand for the tenant's header, which a browser cannot send there.
-fn take_tenant_from_address(request: &mut Request) {
+fn take_tenant_from_address(table: &AccessTable, request: &mut Request) -> Result<(), ApiError> {
     let mut parameters = form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
     let tenant = parameters.find(|(name, _)| name == "tenant").map(|(_, tenant)| tenant.into_owned());
-    // A page of another site must not choose the tenant, because browsers let it read a WebSocket.
-    if let Some(Ok(tenant)) = tenant.filter(|_| !has_other_origin(request)).map(HeaderValue::try_from) {
+    let Some(Ok(tenant)) = tenant.map(HeaderValue::try_from) else { return Ok(()) };
+    if !has_other_origin(request) {
         request.headers_mut().entry(TENANT_HEADER).or_insert(tenant);
+        return Ok(());
     }
+    // A page of another site must not choose the tenant, because browsers let it read a WebSocket. It must not get the
+    // lines of another tenant in silence either.
+    let implied = match table.mode {
+        AccessMode::Required => holder_of(table, request).and_then(Holder::only_tenant),
+        _ => None,
+    };
+    if request.headers().contains_key(TENANT_HEADER) || tenant.is_empty() || tenant == implied.unwrap_or(TENANT_DEFAULT)
+    {
+        return Ok(());
+    }
+    Err(refuse_origin(request, "a page of another site may not choose the tenant"))
 }
 
 /// A request that was refused, or would be.
@@ -215,17 +237,6 @@ fn described(request: &Request, from: Option<IpAddr>, refusal: &ApiError) -> Ref
 /// Whether a browser sends a change because a page of another site told it to.
 fn is_of_other_site(request: &Request) -> bool {
     is_change(request.uri().path(), request.method()) && has_other_origin(request)
-}
-
-/// Whether a page of another origin sends the request. Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
-pub(crate) fn has_other_origin(request: &Request) -> bool {
-    let headers = request.headers();
-    let host = request.uri().authority().map_or_else(|| header(headers, HOST.as_str()), Authority::as_str);
-    match (header(headers, "sec-fetch-site"), header(headers, ORIGIN.as_str())) {
-        ("same-origin" | "none", _) | ("", "") => false,
-        ("", origin) => origin.split_once("://").is_none_or(|(_, origin)| origin != host),
-        _ => true,
-    }
 }
 
 /// Whether a request is one of gRPC.

@@ -8,7 +8,8 @@ use std::sync::Arc;
 pub(crate) use audit::{Audit, Changed};
 pub(crate) use refused::short;
 pub use refused::{Refused, RefusedRequests};
-pub use table::{AccessMode, AccessTable, Holder, SCOPES, Use, Uses, hash_of, new_token};
+pub(crate) use table::is_token;
+pub use table::{AccessMode, AccessTable, Holder, SCOPES, STRICT_BIT, Use, Uses, hash_of, new_token};
 pub(crate) use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 
 /// Names in the certificate of a client.

@@ -24,7 +24,7 @@ use axum::handler::Handler;
 use axum::routing::any;
 use http::StatusCode;
 
-use crate::access::has_other_origin;
+use crate::access::{has_other_origin, refuse_origin};
 use crate::error::{ApiError, Family};
 use crate::request::call::query_body;
 use crate::request::reply;
@@ -48,7 +48,7 @@ pub(crate) fn routes() -> Router<Api> {
 
 fn admit(api: &Api, request: &Request) -> Result<(), ApiError> {
     if has_other_origin(request) {
-        return Err(ApiError::Forbidden("a page of another origin may not use MCP".to_owned()));
+        return Err(refuse_origin(request, "a page of another origin may not use MCP"));
     }
     // A node that is not ready may not know the setting.
     api.check_ready()?;

@@ -52,8 +52,8 @@ impl Cluster {
     /// Changes settings. A change that deletes data waits, and can be undone until it is in force.
     pub async fn change_settings(&self, change: SettingsChange) -> Result<TakenChange, SettingsError> {
         self.settings().await?;
-        let is_new = change.rows().any(|(_, values)| values.keys().copied().any(Setting::needs_third_level));
-        if self.context.meta().level < Level::THIRD && is_new {
+        let level = self.context.meta().level;
+        if change.rows().any(|(_, values)| values.keys().any(|setting| setting.level() > level)) {
             return Err(unfinished(&self.context).await.into());
         }
         let made_ms =

@@ -19,6 +19,8 @@ const NAME_BYTES_MAX: usize = 100;
 const VALUES_MAX: usize = 4;
 /// Bits of the scopes that nodes of level 2 know.
 const SECOND_LEVEL_SCOPES: u8 = 0b111;
+/// The same for level 3. Level 4 adds a bit for strict answers.
+const THIRD_LEVEL_SCOPES: u8 = 0b11_1111;
 /// Bit of the only scope that needs no tenant.
 const ADMIN_SCOPE: u8 = 0b100;
 
@@ -66,7 +68,11 @@ impl TokenRecord {
 
     /// The lowest level at which every node knows the token's scopes.
     pub(crate) fn level(&self) -> Level {
-        if self.scopes & !SECOND_LEVEL_SCOPES == 0 { Level::SECOND } else { Level::THIRD }
+        match self.scopes {
+            bits if bits & !SECOND_LEVEL_SCOPES == 0 => Level::SECOND,
+            bits if bits & !THIRD_LEVEL_SCOPES == 0 => Level::THIRD,
+            _ => Level::FOURTH,
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderValue};
 
 use super::cookie;
 use super::rules::Rule;
-use crate::credentials::{AccessTable, CertifiedNames, Holder};
+use crate::credentials::{AccessTable, CertifiedNames, Holder, is_token};
 use crate::error::ApiError;
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 
@@ -24,12 +24,28 @@ pub(super) fn identify<'t>(
     certified: Option<&CertifiedNames>,
 ) -> Result<&'t Holder, ApiError> {
     let by_name = |names: &CertifiedNames| names.0.iter().find_map(|name| table.certified.get(name));
-    match certified.filter(|_| !headers.contains_key(AUTHORIZATION)).and_then(by_name) {
-        Some(holder) => Ok(holder),
-        None => {
-            table.find(&value_of(headers)?).ok_or_else(|| unknown("the token is not known; it may have been revoked"))
-        }
+    if let Some(holder) = certified.filter(|_| !headers.contains_key(AUTHORIZATION)).and_then(by_name) {
+        return Ok(holder);
     }
+    let find =
+        |value: &str| table.find(value).ok_or_else(|| unknown("the token is not known; it may have been revoked"));
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let sent = match (values.next(), values.next()) {
+        (Some(value), None) => value_of(value),
+        (Some(_), Some(_)) => return Err(unknown("several Authorization headers with different values; send one")),
+        (None, _) => {
+            Err(unknown("no credentials: send a token as `Authorization: Bearer TOKEN`, or as the password of a user"))
+        }
+    };
+    let refusal = match sent.as_deref().map(find) {
+        Ok(Ok(holder)) => return Ok(holder),
+        Ok(Err(refusal)) if sent.as_deref().is_ok_and(is_token) => return Err(refusal),
+        Ok(Err(refusal)) => refusal,
+        Err(refusal) => refusal.clone(),
+    };
+    // The header has no token of Trine. It may be meant for a proxy that has its own sign-in.
+    let mut cookies = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
+    cookies.find_map(cookie::value_in).map_or(Err(refusal), find)
 }
 
 /// Finds who sends a request, and whether they may. Names the tenant in the headers if the token has only one.
@@ -85,18 +101,8 @@ pub(super) fn admit<'t>(
     }
 }
 
-/// The value that a request carries: as Bearer, as the password of Basic, or as the cookie of a browser.
-fn value_of(headers: &HeaderMap) -> Result<String, ApiError> {
-    let mut values = headers.get_all(AUTHORIZATION).iter();
-    let Some(value) = values.next() else {
-        let cookies = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
-        return cookies.filter_map(cookie::value_in).next().map(str::to_owned).ok_or_else(|| {
-            unknown("no credentials: send a token as `Authorization: Bearer TOKEN`, or as the password of a user")
-        });
-    };
-    if values.next().is_some() {
-        return Err(unknown("several Authorization headers with different values; send one"));
-    }
+/// The value that the header `Authorization` carries: as Bearer, or as the password of Basic.
+fn value_of(value: &HeaderValue) -> Result<String, ApiError> {
     if value.len() > VALUE_BYTES_MAX {
         return Err(unknown("the Authorization header is longer than any token"));
     }

@@ -49,6 +49,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/targets", R::Open, F::Admin),
         ("/ui", R::Open, F::Admin),
         ("/ui/*", R::Open, F::Admin),
+        ("/version", R::Open, F::Prometheus),
         ("/api/echo", R::Open, F::Tempo),
         ("/api/status/buildinfo", R::Open, F::Tempo),
         ("/api/v1/status/buildinfo", R::Open, F::Prometheus),
@@ -143,6 +144,11 @@ pub fn rule_of(path: &str, method: &Method) -> Rule {
 pub(super) fn is_change(path: &str, method: &Method) -> bool {
     !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
         && row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::Rules | Rule::Keep | Rule::Delete))
+}
+
+/// Whether a path takes OTLP over HTTP.
+pub(crate) fn is_otlp(path: &str) -> bool {
+    matches!(row_of(path), Some((_, _, Family::Otlp { .. } | Family::LokiOtlp)))
 }
 
 /// The protocol that words a refusal.

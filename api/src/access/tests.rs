@@ -7,7 +7,7 @@ use http::header::{AUTHORIZATION, COOKIE};
 
 use super::check::admit;
 use super::*;
-use crate::credentials::{AccessTable, Holder, hash_of};
+use crate::credentials::{AccessTable, Holder, hash_of, new_token};
 use crate::request::tenant::TENANT_HEADER;
 
 fn table() -> AccessTable {
@@ -65,6 +65,26 @@ fn credentials_come_in_several_forms() {
         let headers: Vec<_> = values.iter().map(|value| (authorization, *value)).collect();
         let refusal = asked(Rule::Read, &headers).unwrap_err();
         assert!(refusal.starts_with("401 ") && refusal.contains(part), "{refusal}");
+    }
+}
+
+#[test]
+fn the_cookie_counts_beside_credentials_that_are_for_a_proxy() {
+    let with = |authorization: &str, cookie: &str| {
+        asked(
+            Rule::Read,
+            &[(AUTHORIZATION.as_str(), authorization), (COOKIE.as_str(), &format!("trine_token={cookie}"))],
+        )
+    };
+    let basic = format!("Basic {}", BASE64_STANDARD.encode("ada:trine_password"));
+    for value in [basic.as_str(), "Bearer of-a-proxy", &format!("Bearer {}", "x".repeat(4000)), "Negotiate x", ""] {
+        assert_eq!(with(value, "one").as_deref(), Ok("a"), "{value}");
+        assert!(with(value, "none").unwrap_err().contains("not known"), "{value}");
+        assert!(with(value, "old").unwrap_err().contains("has expired"), "{value}");
+    }
+    // A token comes first, even one that has expired or been revoked.
+    for (token, part) in [("admin", "scope read"), ("old", "has expired"), (new_token().as_str(), "not known")] {
+        assert!(with(&format!("Bearer {token}"), "one").unwrap_err().contains(part), "{token}");
     }
 }
 

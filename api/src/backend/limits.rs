@@ -42,6 +42,8 @@ pub struct TenantLimits {
     pub search_range_ms: u64,
     /// Time range of a TraceQL metrics query.
     pub traces_metrics_range_ms: u64,
+    /// Whether queries fail instead of giving a partial answer.
+    pub is_strict: bool,
 }
 
 /// The lower one of two limits, where 0 stands for none.
@@ -81,6 +83,7 @@ impl TenantLimits {
             logs_query_entries: stricter(self.logs_query_entries, other.logs_query_entries),
             search_range_ms: stricter(self.search_range_ms, other.search_range_ms),
             traces_metrics_range_ms: stricter(self.traces_metrics_range_ms, other.traces_metrics_range_ms),
+            is_strict: self.is_strict || other.is_strict,
         }
     }
 }

@@ -11,6 +11,10 @@ use trine_protocol::credentials::PREFIX;
 /// Scopes with their bits, which are on disk. The last three need feature level 3.
 pub const SCOPES: [(&str, u8); 6] =
     [("read", 1), ("write", 2), ("admin", 4), ("ingest", 8), ("rules", 16), ("delete", 32)];
+/// Bit beside those of the scopes: the token's queries refuse partial answers. It needs feature level 4.
+pub const STRICT_BIT: u8 = 64;
+/// Length of a value behind its prefix: 256 bits in base64.
+const RANDOM_CHARS: usize = 43;
 /// Uses of one value are noted this often, in ms.
 const USES_EVERY_MS: i64 = 1000;
 
@@ -58,7 +62,7 @@ impl Uses {
 pub struct Holder {
     /// Name of the token.
     pub name: Arc<str>,
-    /// Sum of the scopes' bits.
+    /// Sum of the scopes' bits and [`STRICT_BIT`].
     pub scopes: u8,
     /// Names of tenants, or patterns with `*`.
     pub tenants: Arc<[String]>,
@@ -70,6 +74,10 @@ pub struct Holder {
 impl Holder {
     pub(crate) fn has(&self, scope: &str) -> bool {
         SCOPES.iter().any(|(name, bit)| *name == scope && self.scopes & bit != 0)
+    }
+
+    pub(crate) fn is_strict(&self) -> bool {
+        self.scopes & STRICT_BIT != 0
     }
 
     pub(crate) fn covers(&self, tenant: &str) -> bool {
@@ -134,6 +142,11 @@ pub fn new_token() -> String {
     format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(random))
 }
 
+/// Whether a text has the form of the values that [`new_token`] makes.
+pub(crate) fn is_token(value: &str) -> bool {
+    value.strip_prefix(PREFIX).is_some_and(|random| random.len() == RANDOM_CHARS)
+}
+
 #[cfg(test)]
 mod tests {
     use trine_protocol::credentials::admin_token_of;
@@ -162,6 +175,7 @@ mod tests {
         let named = |bits: u8| Vec::from_iter(SCOPES.iter().filter(|(_, bit)| bits & bit != 0).map(|(name, _)| *name));
         assert_eq!(named(0b00_0111), ["read", "write", "admin"], "a token of level 2 gains no scope");
         assert_eq!([0b00_1000, 0b01_0000, 0b10_0000].map(named), [["ingest"], ["rules"], ["delete"]]);
+        assert_eq!((STRICT_BIT, named(STRICT_BIT).len()), (0b100_0000, 0));
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::decode::body;
 use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
 use crate::request::answer;
-use crate::request::completeness::is_strict;
+use crate::request::completeness::{is_strict, refuses_partial};
 use crate::request::connection::Connection;
 use crate::request::inner_queries::InnerQueries;
 use crate::request::kept;
@@ -107,7 +107,7 @@ impl Call {
 
     /// Context of this query; `timeout_ms` is what the client asked for.
     pub(crate) fn context(&self, timeout_ms: Option<i64>) -> QueryContext {
-        let strict = is_strict(&self.headers);
+        let strict = is_strict(&self.api, &self.tenant, &self.headers) || refuses_partial(&self.params);
         let no_cache = matches!(self.params.get(NO_CACHE), Some("1" | "true"));
         let count_steps = self.params.get(STATS).is_some_and(|value| !value.is_empty());
         QueryContext {

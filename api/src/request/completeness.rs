@@ -4,6 +4,8 @@ use http::header::HeaderName;
 use http::{HeaderMap, HeaderValue};
 use trine_query::scatter::{Completeness, ShardAnswer};
 
+use crate::request::params::Params;
+use crate::state::Api;
 use crate::text::number::push_digits;
 
 /// `whole/all`: shards whose part of the answer is whole, of those that were asked.
@@ -22,10 +24,24 @@ const STRICT: HeaderName = HeaderName::from_static("x-trine-strict");
 /// Grafana marks the queries of its alert rules with it. A rule must not resolve because a shard is missing.
 const FROM_ALERT: HeaderName = HeaderName::from_static("fromalert");
 
-/// Whether a query fails instead of answering without a shard that is missing.
-pub(crate) fn is_strict(headers: &HeaderMap) -> bool {
+/// Whether a query fails instead of answering without a shard that is missing. A request cannot undo its tenants' setting.
+pub(crate) fn is_strict(api: &Api, tenants: &str, headers: &HeaderMap) -> bool {
     headers.get_all(STRICT).iter().any(|value| !matches!(value.as_bytes(), b"" | b"0" | b"false"))
         || headers.get_all(FROM_ALERT).iter().any(|value| value.as_bytes().eq_ignore_ascii_case(b"true"))
+        || api.limits_of(tenants).is_strict
+}
+
+/// Whether a parameter of Thanos or VictoriaMetrics refuses a partial answer.
+pub(crate) fn refuses_partial(params: &Params) -> bool {
+    let has = |name: &'static str, words: [&str; 3]| {
+        params.all(name).any(|value| words.iter().any(|word| value.eq_ignore_ascii_case(word)))
+    };
+    has("partial_response", ["false", "f", "0"]) || has("deny_partial_response", ["true", "t", "1"])
+}
+
+/// Makes the queries of a request strict, whatever it asks for.
+pub(crate) fn make_strict(headers: &mut HeaderMap) {
+    headers.insert(STRICT, HeaderValue::from_static("true"));
 }
 
 /// Adds how much of the answer is there, and from where.

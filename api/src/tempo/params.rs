@@ -18,8 +18,22 @@ const SPANS_PER_SET_MAX: usize = 100;
 /// Longest TraceQL text.
 const QUERY_BYTES_MAX: usize = 131_072;
 /// Parameters that are not tags of the older search.
-const KNOWN: [&str; 12] =
-    ["q", "tags", "minDuration", "maxDuration", "limit", "spss", "start", "end", "since", "query", "scope", "tag"];
+const KNOWN: [&str; 14] = [
+    "q",
+    "tags",
+    "minDuration",
+    "maxDuration",
+    "limit",
+    "spss",
+    "start",
+    "end",
+    "since",
+    "query",
+    "scope",
+    "tag",
+    "partial_response",
+    "deny_partial_response",
+];
 
 fn bad(text: impl Into<String>) -> ApiError {
     ApiError::BadRequest(text.into())

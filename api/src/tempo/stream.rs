@@ -52,7 +52,8 @@ impl Querier {
         let headers = request.metadata().clone().into_headers();
         let tenant: Arc<str> = tenants_of(&headers, self.0.config().require_tenant, operation)?;
         self.0.check_not_deleted(&tenant)?;
-        let ctx = self.0.listed_context(request.extensions().get(), &tenant, None, is_strict(&headers));
+        let ctx =
+            self.0.listed_context(request.extensions().get(), &tenant, None, is_strict(&self.0, &tenant, &headers));
         Ok((request.into_inner(), ctx))
     }
 

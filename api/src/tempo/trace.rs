@@ -74,7 +74,7 @@ async fn find(call: &Call, ctx: &QueryContext, filter: &str) -> Result<TraceAnsw
     let answer = traceql::trace_with_filter(&call.scatter_with_kept(), ctx, id, filter).await?;
     if ctx.strict && answer.part.is_some() {
         return Err(ApiError::Limit(format!(
-            "trace {} has {} spans, which exceed the memory of a query; get it with `trine export`, or ask without X-Trine-Strict for a part",
+            "trace {} has {} spans, which exceed the memory of a query; get it with `trine export`, or ask for a part without X-Trine-Strict, a strict token or the limit query.strict",
             hex::encode(id),
             answer.spans_total
         )));

@@ -8,7 +8,7 @@ use http::{Method, Request};
 use regex::Regex;
 use tower::ServiceExt;
 use trine_api::access::{RULES, Rule, rule_of};
-use trine_api::credentials::{AccessMode, AccessTable, Holder, hash_of};
+use trine_api::credentials::{AccessMode, AccessTable, Holder, STRICT_BIT, hash_of};
 use trine_api::{ApiConfig, server};
 
 use crate::client::{Client, now_ns};
@@ -45,6 +45,7 @@ pub(crate) fn table(mode: AccessMode) -> AccessTable {
     };
     let holders = [
         holder("reader", 1, &["a"], i64::MAX),
+        holder("strict", 1 | STRICT_BIT, &["a"], i64::MAX),
         holder("writer", 2, &["a"], i64::MAX),
         holder("agent", 8, &["a"], i64::MAX),
         holder("ruler", 16, &["a"], i64::MAX),
@@ -58,7 +59,7 @@ pub(crate) fn table(mode: AccessMode) -> AccessTable {
 }
 
 /// Status, or the one that a gRPC status stands for.
-async fn asked(router: &axum::Router, method: &Method, path: &str, token: Option<&str>) -> u16 {
+pub(crate) async fn asked(router: &axum::Router, method: &Method, path: &str, token: Option<&str>) -> u16 {
     let mut request = Request::builder().method(method).uri(path).header("x-scope-orgid", "a");
     if let Some(token) = token {
         request = request.header("authorization", format!("Bearer {token}"));

@@ -1,5 +1,8 @@
 //! Every answer says what it comes from; one that lacks a shard says so, or is an error for who asked for strictness (P4).
-use crate::client::Client;
+use trine_api::credentials::AccessMode;
+
+use crate::access::table;
+use crate::client::{Client, JSON};
 
 /// Every kind of answer that comes from shards.
 const QUERIES: [&str; 26] = [
@@ -85,6 +88,47 @@ async fn a_missing_shard_is_said_and_refused_when_strict() {
             assert!(strict.text().contains("shard 1"), "{path}: {}", strict.text());
         }
     }
+}
+
+#[tokio::test]
+async fn a_parameter_a_token_or_the_tenant_refuses_a_partial_answer() {
+    let client = Client::new();
+    *client.cluster.missing.lock().unwrap() = Some(1);
+    let lenient = ("x-trine-strict", "false");
+    for path in QUERIES.into_iter().filter(|path| !path.starts_with("/api/traces/")) {
+        let with = |parameter: &str| format!("{path}{}{parameter}", if path.contains('?') { '&' } else { '?' });
+        for (parameter, status) in [
+            ("partial_response=false", 503),
+            ("partial_response=False", 503),
+            ("partial_response=0", 503),
+            ("deny_partial_response=1", 503),
+            ("partial_response=true", 200),
+            ("partial_response=", 200),
+        ] {
+            assert_eq!(client.get(&with(parameter)).await.status, status, "{path} {parameter}");
+        }
+        for mode in [AccessMode::Required, AccessMode::Observe, AccessMode::Off] {
+            client.api.set_access(table(mode));
+            for (token, status) in [("Bearer strict", 503), ("Bearer reader", 200)] {
+                let answer = client.get_with(path, &[("authorization", token), lenient]).await;
+                assert_eq!(answer.status, status, "{path} {token} {mode:?}");
+            }
+        }
+        client.cluster.limits.lock().unwrap().is_strict = true;
+        assert_eq!(client.get_with(&with("partial_response=true"), &[lenient]).await.status, 503, "{path}");
+        client.cluster.limits.lock().unwrap().is_strict = false;
+    }
+    assert_eq!(client.form("/api/v1/query", "query=up&partial_response=false").await.status, 503);
+}
+
+#[tokio::test]
+async fn the_parameter_is_no_tag_of_a_search() {
+    let client = Client::new();
+    let time = (crate::client::now_ns() - 1_000_000_000).to_string();
+    let span = serde_json::json!({"traceId": "1f".repeat(16), "spanId": "01".repeat(8), "startTimeUnixNano": time, "endTimeUnixNano": time});
+    let body = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+    assert_eq!(client.post("/v1/traces", &JSON, body.to_string()).await.status, 200);
+    assert_eq!(client.get("/api/search?partial_response=false").await.json()["traces"][0]["traceID"], "1f".repeat(16));
 }
 
 #[tokio::test]

@@ -127,6 +127,11 @@ async fn each_strict_call_fails_without_a_shard() {
             assert_eq!(error, (!headers.is_empty()).then_some((Code::Unavailable, missing)));
         }
     }
+    client.api.set_access(table(AccessMode::Off));
+    let with_token = search(&client, &[("authorization", "Bearer strict")], "{}").await;
+    assert_eq!(with_token.unwrap_err().code(), Code::Unavailable);
+    client.cluster.limits.lock().unwrap().is_strict = true;
+    assert_eq!(search(&client, &[], "{}").await.unwrap_err().code(), Code::Unavailable);
 }
 
 /// Each span has a name of its own, of 1,000 bytes.

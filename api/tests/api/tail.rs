@@ -86,13 +86,13 @@ async fn a_page_of_the_node_names_its_tenant_in_the_address() {
     let served = Served::new().await;
     served.push("a", &[(1, "of a")]).await;
     served.push("default", &[(1, "of default")]).await;
-    let query = enc("{app=\"x\"}") + "&tenant=a";
-    for (origin, expected) in
-        [(format!("http://{}", served.address), "of a"), ("http://other".to_owned(), "of default")]
-    {
-        let mut socket = served.open(TAIL, &query, &[("origin", &origin)]).await.unwrap();
-        assert_eq!(lines(&mut socket).await, [expected]);
+    let query = |tenant: &str| enc("{app=\"x\"}") + "&tenant=" + tenant;
+    for (origin, tenant) in [(format!("http://{}", served.address), "a"), ("http://other".to_owned(), "default")] {
+        let mut socket = served.open(TAIL, &query(tenant), &[("origin", &origin)]).await.unwrap();
+        assert_eq!(lines(&mut socket).await, [format!("of {tenant}")]);
     }
+    let (status, text) = served.open(TAIL, &query("a"), &[("origin", "http://other")]).await.unwrap_err();
+    assert!(status == 403 && text.contains("may not choose the tenant"), "{text}");
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use crate::moment::{now_ms, seconds, seconds_or_none, span};
 const TOKEN_EXAMPLES: &str = "Examples:
   trine admin token create agents --scope ingest --tenant team-a
   trine admin token create grafana --scope read --tenant '*'
+  trine admin token create keda --scope read --tenant team-a --strict
   trine admin token create ops --scope admin --expires 90d
   trine admin token rotate agents --overlap 7d
   trine admin token revoke agents";
@@ -32,6 +33,9 @@ enum TokenCommand {
         /// Lifetime of the token, such as 90d [default: it does not expire].
         #[arg(long, value_name = "TIME", value_parser = seconds)]
         expires: Option<f64>,
+        /// Let the token's queries fail instead of giving a partial answer, as autoscalers need.
+        #[arg(long)]
+        strict: bool,
     },
     /// List the tokens with the latest use of their values.
     List {
@@ -76,9 +80,9 @@ pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> 
         out::line(format_args!("{token}"))
     };
     match command {
-        TokenCommand::Create { name, scopes, tenants, expires } => {
+        TokenCommand::Create { name, scopes, tenants, expires, strict } => {
             let expires_s = expires.map(whole_seconds);
-            secret(client.post(path).json(&TokenRequest { name, scopes, tenants, expires_s })).await
+            secret(client.post(path).json(&TokenRequest { name, scopes, tenants, expires_s, strict })).await
         }
         TokenCommand::Rotate { name, overlap, expires } => {
             let request =
@@ -129,7 +133,8 @@ fn table(tokens: &[AdminToken], now_ms: i64) -> String {
     };
     let rows = tokens.iter().flat_map(|token| {
         token.values.iter().map(|value| {
-            let (scopes, tenants) = (token.scopes.join(" "), token.tenants.join(" "));
+            let scopes = token.scopes.join(" ") + if token.strict { " (strict)" } else { "" };
+            let tenants = token.tenants.join(" ");
             vec![token.name.clone(), scopes, tenants, ago(value.made_unix_ms), ends(token, value), used(value)]
         })
     });
@@ -195,6 +200,7 @@ mod tests {
             name: "agents".into(),
             scopes: vec!["write".into()],
             tenants: vec!["a".into()],
+            strict: false,
             expires_unix_ms: None,
             values: vec![value(0, Some(1_060_000)), used],
         };

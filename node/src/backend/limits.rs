@@ -30,5 +30,6 @@ pub(super) fn numbers(limits: &limits::TenantLimits) -> TenantLimits {
         logs_query_entries: limits.get(Setting::LogsQueryEntries),
         search_range_ms: limits.get(Setting::TracesSearchRange),
         traces_metrics_range_ms: limits.get(Setting::TracesMetricsRange),
+        is_strict: limits.get(Setting::QueryStrict) == 1,
     }
 }

@@ -10,6 +10,10 @@ pub struct AdminToken {
     pub scopes: Vec<String>,
     /// Names of tenants, or patterns with `*`.
     pub tenants: Vec<String>,
+    /// Whether the token's queries fail instead of giving a partial answer.
+    #[serde(default)]
+    #[schema(required)]
+    pub strict: bool,
     #[schema(required)]
     pub expires_unix_ms: Option<u64>,
     /// Values that clients may send, oldest first.
@@ -43,6 +47,10 @@ pub struct TokenRequest {
     /// Time in seconds after which the token is refused. Without it, the token does not expire.
     #[serde(default)]
     pub expires_s: Option<u64>,
+    /// Whether the token's queries fail instead of giving a partial answer. It needs the scope `read`.
+    // Nodes of 0.3.0 refuse the field, so it is sent only if it is set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
 }
 
 /// How to rotate a token.

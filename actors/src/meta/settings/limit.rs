@@ -119,7 +119,7 @@ pub(super) fn nearest_hint(name: &str) -> String {
 
 impl Setting {
     /// Limits per tenant. All are off in a new cluster, and a new cluster's table does not name them.
-    pub const LIMITS: [Self; 33] = [
+    pub const LIMITS: [Self; 34] = [
         Self::MetricsRate,
         Self::MetricsBurst,
         Self::MetricsSeries,
@@ -153,6 +153,7 @@ impl Setting {
         Self::TracesBurst,
         Self::TracesSearchRange,
         Self::TracesMetricsRange,
+        Self::QueryStrict,
     ];
 
     /// Name and form of a limit.

@@ -7,6 +7,7 @@ use super::document::{DocumentError, DocumentForm};
 use super::limit::{LimitForm, nearest_hint};
 use super::list::{ListForm, NONE};
 use super::value::SettingValue;
+use crate::host::level::Level;
 
 const HOUR_MS: u64 = 3_600_000;
 pub(super) const DAY_MS: u64 = 24 * HOUR_MS;
@@ -164,7 +165,7 @@ pub enum Setting {
     TierSweepInterval,
     /// Time between the sweep that notes an unused object and the one that deletes it, in ms.
     TierDeleteDelay,
-    /// Whether the section `remote_write` of Prometheus' file has an effect. This and the following are [`Setting::FEATURES`].
+    /// Whether the section `remote_write` of Prometheus' file has an effect. This and the next four are [`Setting::FEATURES`].
     RemoteWriteEnabled,
     /// Time by which forwarding stays behind the present, in ms.
     RemoteWriteDelay,
@@ -174,6 +175,8 @@ pub enum Setting {
     McpEnabled,
     /// Retention of kept traces and their log lines, in ms; 0 keeps them for ever.
     RetentionKept,
+    /// Whether queries fail instead of giving a partial answer. It is one of [`Setting::LIMITS`]. Level 4 begins here.
+    QueryStrict,
 }
 
 /// Values that a setting takes.
@@ -283,9 +286,13 @@ impl Setting {
         Self::RetentionKept,
     ];
 
-    /// Whether nodes of 0.2.0 cannot read a change of the setting.
-    pub(crate) fn needs_third_level(self) -> bool {
-        self >= Self::TierLocalMetrics
+    /// The lowest level at which every node can read a change of the setting.
+    pub fn level(self) -> Level {
+        match self {
+            _ if self >= Self::QueryStrict => Level::FOURTH,
+            _ if self >= Self::TierLocalMetrics => Level::THIRD,
+            _ => Level::SECOND,
+        }
     }
 
     /// Whether the setting is a switch that an upgrade leaves off, although its default is on.
@@ -330,6 +337,7 @@ impl Setting {
             Self::RemoteWriteDelay => ("remote_write.delay", Form::Time(1_000, HOUR_MS / 2), 60_000),
             Self::QueryAcrossSignals => ("query.across_signals", SWITCH, 1),
             Self::McpEnabled => ("mcp.enabled", SWITCH, 1),
+            Self::QueryStrict => ("query.strict", SWITCH, 0),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)

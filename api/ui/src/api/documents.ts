@@ -1585,6 +1585,8 @@ export interface components {
             name: string;
             /** @description `read`, `ingest`, `rules`, `write` and `delete` for the tenants, `admin` for the cluster. */
             scopes: string[];
+            /** @description Whether the token's queries fail instead of giving a partial answer. */
+            strict: boolean;
             /** @description Names of tenants, or patterns with `*`. */
             tenants: string[];
             /** @description Values that clients may send, oldest first. */
@@ -2745,6 +2747,8 @@ export interface components {
             expires_s?: number | null;
             name: string;
             scopes: string[];
+            /** @description Whether the token's queries fail instead of giving a partial answer. It needs the scope `read`. */
+            strict?: boolean;
             /** @description Names of tenants, or patterns with `*`. Only `admin` needs none. */
             tenants?: string[];
         };

@@ -25,7 +25,7 @@ interface Message {
 
 /** A browser does not tell scripts why a WebSocket was refused. */
 const REFUSED =
-  'The tail cannot connect. The node is down or serves too many tails, or a proxy does not pass WebSockets.';
+  'The tail cannot connect. The node is down or serves too many tails, or a proxy does not pass WebSockets and the header Host.';
 const WAIT_MS_FIRST = 500;
 const WAIT_MS_MAX = 5000;
 const HISTORY_FIRST = 200;

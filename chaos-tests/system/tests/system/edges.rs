@@ -6,6 +6,7 @@ mod idle_files;
 mod no_drop;
 mod refused_streams;
 mod secured;
+mod strict;
 mod syslog_tls;
 mod tls;
 

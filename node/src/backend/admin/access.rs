@@ -8,7 +8,7 @@ use trine_actors::meta::{self, Rotation, Setting, TokenRecord, TokenValue};
 use trine_actors::{Cluster, Refusal};
 use trine_api::admin::access::AccessAdmin;
 use trine_api::backend::NotChanged;
-use trine_api::credentials::{SCOPES, hash_of, new_token};
+use trine_api::credentials::{SCOPES, STRICT_BIT, hash_of, new_token};
 use trine_api::request::tenant::check_name;
 use trine_protocol::admin::{
     AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret,
@@ -56,6 +56,7 @@ impl AccessAdmin for ClusterBackend {
                 [first, second] if first == second => vec![first.clone()],
                 all => all.to_vec(),
             },
+            strict: token.scopes & STRICT_BIT != 0,
             expires_unix_ms: (token.ends_ms > 0).then_some(token.ends_ms),
             values: token.values.iter().map(value).collect(),
         };
@@ -63,7 +64,7 @@ impl AccessAdmin for ClusterBackend {
     }
 
     async fn create_token(&self, request: TokenRequest) -> Result<TokenSecret, NotChanged> {
-        let TokenRequest { name, scopes, tenants, expires_s } = request;
+        let TokenRequest { name, scopes, tenants, expires_s, strict } = request;
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
         if name.trim_matches('.').is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_plain) {
             let reason = format!(
@@ -88,6 +89,12 @@ impl AccessAdmin for ClusterBackend {
         if bits == 4 && tenants.iter().any(|tenant| tenant != "*") {
             let reason = "the scope admin holds for the whole cluster: leave out the tenants".to_owned();
             return Err(NotChanged::Invalid(reason));
+        }
+        if strict {
+            if !scopes.iter().any(|scope| scope == "read") {
+                return Err(NotChanged::Invalid("only queries can be strict: add the scope read".to_owned()));
+            }
+            bits |= STRICT_BIT;
         }
         for tenant in &tenants {
             check_name(tenant).map_err(|error| NotChanged::Invalid(error.to_string()))?;

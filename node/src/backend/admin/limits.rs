@@ -57,6 +57,7 @@ pub(super) fn description(setting: Setting) -> &'static str {
         Setting::TracesBurst => "Bytes of spans that may arrive at once",
         Setting::TracesSearchRange => "Time range of a search",
         Setting::TracesMetricsRange => "Time range of a metrics query",
+        Setting::QueryStrict => "Fail a query instead of giving a partial answer",
         Setting::LogsTruncate => "Cut long lines instead of refusing them",
         Setting::LogsTruncateMark => "Text at the end of a line that was cut",
         Setting::LogsMetadata => "Accept structured metadata",

@@ -56,8 +56,11 @@ impl SettingsAdmin for ClusterBackend {
             value,
             used: None,
         };
+        // A script that writes the listed values back must not meet a limit that the cluster still refuses.
+        let level = self.cluster.meta().level;
+        let known = Setting::limits().filter(|limit| limit.level() <= level);
         let Some(name) = tenant else {
-            let of_cluster = Setting::limits().map(|setting| limit(None, setting, rows.text(None, setting)));
+            let of_cluster = known.map(|setting| limit(None, setting, rows.text(None, setting)));
             let own = rows.tenants.iter().flat_map(|(tenant, row)| {
                 let limits = row.iter().filter(|(setting, _)| Setting::limits().any(|limit| limit == **setting));
                 limits.map(move |(setting, value)| limit(Some(tenant), *setting, setting.show(value)))
@@ -83,7 +86,7 @@ impl SettingsAdmin for ClusterBackend {
                 _ => None,
             }
         };
-        let limits = Setting::limits().map(|setting| {
+        let limits = known.map(|setting| {
             let tenant = own.filter(|(_, row)| row.contains_key(&setting)).map(|(tenant, _)| tenant);
             let value = rows.text(Some(name), setting);
             AdminLimit { used: used(setting).filter(|_| is_in_force(setting)), ..limit(tenant, setting, value) }

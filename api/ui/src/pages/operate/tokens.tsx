@@ -74,7 +74,14 @@ export function TokensPage() {
                     </strong>
                   ),
                 },
-                { name: 'Scopes', cell: (token) => <span class="nowrap">{token.scopes.join(', ')}</span> },
+                {
+                  name: 'Scopes',
+                  cell: (token) => (
+                    <span class="nowrap">
+                      {token.scopes.join(', ')} {token.strict && <Badge tone="info">strict</Badge>}
+                    </span>
+                  ),
+                },
                 {
                   name: 'Tenants',
                   look: 'wide',
@@ -115,6 +122,7 @@ function NewToken({ busy, onCreate }: { busy: boolean; onCreate(request: object)
       scopes: list('scope'),
       tenants: list('tenants'),
       expires_s: Number(field('days')) * DAY_S || undefined,
+      strict: field('strict') ? true : undefined,
     });
   });
   return (
@@ -135,6 +143,10 @@ function NewToken({ busy, onCreate }: { busy: boolean; onCreate(request: object)
             {scope}
           </label>
         ))}
+        <label class="check">
+          <input type="checkbox" name="strict" />
+          no partial answers
+        </label>
         <button type="submit" class="primary" disabled={busy}>
           Create
         </button>

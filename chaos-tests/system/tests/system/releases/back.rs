@@ -113,6 +113,12 @@ async fn go_back(kept: &Kept) {
         let refusal = nodes.run(with_new_scope).unwrap_err();
         assert!(refusal.contains("upgrade"), "{refusal}");
     }
+    let strict = ["admin token create keda --scope read --tenant a --strict", "admin limits set query.strict=true"];
+    for line in strict {
+        let refusal = nodes.run(line).unwrap_err();
+        assert!(refusal.contains("upgrade"), "{refusal}");
+    }
+    assert!(!nodes.run("admin limits show").unwrap().contains("query.strict"));
     // Release 0.3.0 refuses this value in a request, but must apply it from its log.
     nodes.run("admin settings set balance.rate=8KiB").unwrap();
     nodes.run(&format!("backup create --to {dir}")).unwrap();
@@ -133,6 +139,9 @@ async fn go_back(kept: &Kept) {
     nodes.replace(1, &today).await;
     nodes.finalize(1).await;
     nodes.run(with_new_scope).unwrap();
+    for line in strict {
+        nodes.run(line).unwrap();
+    }
     nodes.run("backup create").unwrap();
     nodes.fail(1, &old).await;
     nodes.replace(1, &today).await;
