@@ -14,6 +14,8 @@ pub struct ApiConfig {
     pub open_metrics: bool,
     /// Record reads in the audit trail, too.
     pub audit_reads: bool,
+    /// Address under which users reach the cluster. All routes are also served below its path.
+    pub external_url: String,
     /// Request bodies, compressed and decoded, that may be in flight at once on this node; beyond it requests get 429.
     pub inflight_bytes_max: usize,
     /// Memory for the identities of series that remote write has brought before; 0 keeps none.
@@ -99,6 +101,7 @@ impl Default for ApiConfig {
             require_tenant: false,
             open_metrics: false,
             audit_reads: false,
+            external_url: String::new(),
             inflight_bytes_max: 512 * MIB,
             series_cache_bytes: 16 * MIB,
             usage_bytes_max: 32 * MIB,

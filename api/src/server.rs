@@ -8,6 +8,7 @@ mod drain;
 pub(crate) mod grpc;
 mod listen;
 mod not_found;
+mod path_prefix;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -59,7 +60,8 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(silences::routes())
         .merge(access::routes());
     let port = Port { api: api.clone(), has_ui: true };
-    finish(rest, api, not_found::MAIN).merge(grpc::routes(api)).layer(from_fn_with_state(port, around_all))
+    let all = finish(rest, api, not_found::MAIN).merge(grpc::routes(api)).layer(from_fn_with_state(port, around_all));
+    path_prefix::serve_below(all, api)
 }
 
 /// Grafana Cloud's remote write and Loki's first push, told apart by their headers.
@@ -120,7 +122,10 @@ pub fn zipkin_router(api: &Api, tenant: &str) -> Router {
 
 /// Lets nobody past without the credentials that a route asks for, and ends requests that hang.
 fn guarded(routes: Router, api: &Api) -> Router {
-    routes.layer(from_fn_with_state(Port { api: api.clone(), has_ui: false }, around_all))
+    path_prefix::serve_below(
+        routes.layer(from_fn_with_state(Port { api: api.clone(), has_ui: false }, around_all)),
+        api,
+    )
 }
 
 /// State of the steps around all routes of a listener.

@@ -11,6 +11,7 @@ use crate::decode::time::rfc3339_text;
 use crate::error::{ApiError, Family};
 use crate::metrics::{MetricFamily, MetricKind};
 use crate::request::call::{Call, Outcome, get};
+use crate::request::reply;
 use crate::state::Api;
 use crate::text::json::push_json_str;
 use crate::text::number::float_text;
@@ -18,10 +19,11 @@ use crate::text::number::float_text;
 /// Prometheus release whose API is served; clients choose features by it.
 const API_VERSION: &str = "3.14.0";
 
-/// Status paths below `/api/v1`. Who only asks what this is, or how far it is, needs no tenant and does not wait.
+/// Status paths. Who only asks what this is, or how far it is, needs no tenant and does not wait.
 pub(super) fn routes() -> Router<Api> {
     let family = Family::Prometheus;
     Router::new()
+        .route("/version", open_get(|| async { reply::json(version_with("")) }))
         .route("/api/v1/status/buildinfo", open_get(build_info))
         .route("/alertmanager/api/v1/status/buildinfo", open_get(alertmanager_build_info))
         .route("/api/v1/status/walreplay", open_get(|| async { plain("{\"min\":0,\"max\":0,\"current\":0}") }))
@@ -38,20 +40,20 @@ pub(super) fn routes() -> Router<Api> {
 
 /// Names Mimir's features, whose values are texts: Grafana edits rules only where `ruler_config_api` is `"true"`.
 async fn build_info() -> Response {
-    build_info_with(
+    plain(&version_with(
         ",\"features\":{\"alertmanager_config_api\":\"false\",\"query_sharding\":\"false\",\"ruler_config_api\":\"true\"}",
-    )
+    ))
 }
 
 async fn alertmanager_build_info() -> Response {
-    build_info_with("")
+    plain(&version_with(""))
 }
 
-fn build_info_with(more: &str) -> Response {
-    plain(&format!(
+fn version_with(more: &str) -> String {
+    format!(
         "{{\"version\":\"{API_VERSION}\",\"revision\":\"{}\",\"branch\":\"trine\",\"buildUser\":\"\",\"buildDate\":\"\",\"goVersion\":\"\"{more}}}",
         env!("CARGO_PKG_VERSION")
-    ))
+    )
 }
 
 /// What Prometheus has behind a flag and is on here.

@@ -6,12 +6,13 @@ use axum::response::Response;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderValue, Method, StatusCode, Uri};
 
-use crate::request::reply;
+use crate::request::{prefixes, reply};
 
 /// Answers a request whose path is not clean. gRPC clients follow no redirects, so their requests go on as they are.
 pub(super) fn redirect(request: &Request) -> Option<Response> {
     let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|v| v.as_bytes().starts_with(b"application/grpc"));
     let location = location(request.uri()).filter(|_| !is_grpc)?;
+    let location = format!("{}{location}", prefixes::forwarded(request.headers()));
     if !matches!(*request.method(), Method::GET | Method::HEAD) && is_unclean_group(request.uri().path()) {
         let text = "empty, `.` and `..` segments are not allowed in the path of a rule group\n";
         return Some(reply::text(StatusCode::BAD_REQUEST, text));
@@ -40,16 +41,7 @@ fn is_unclean_group(path: &str) -> bool {
 fn location(uri: &Uri) -> Option<String> {
     let path = clean(uri.path())?;
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    let mut location = String::with_capacity(path.len() + query.len());
-    for byte in path.bytes().chain(query.bytes()) {
-        // Browsers read a backslash as a slash, and `/\host` as another host.
-        if byte.is_ascii_graphic() && byte != b'\\' {
-            location.push(char::from(byte));
-        } else {
-            location.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    Some(location)
+    Some(prefixes::escaped(&(path + &query)))
 }
 
 /// Path without empty, `.` and `..` segments, as Go's `path.Clean` makes it but with its last slash. Percent-encoded

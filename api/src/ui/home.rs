@@ -11,8 +11,8 @@ use http::header::{CACHE_CONTROL, HOST};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, StatusCode};
 
-use crate::request::reply;
 use crate::request::tenant::TENANT_DEFAULT;
+use crate::request::{prefixes, reply};
 use crate::state::Api;
 
 const ABOUT: &str = "Metrics, logs and traces in one replicated binary.";
@@ -119,5 +119,6 @@ fn base_url(request: &Request) -> String {
     let host = request.uri().authority().cloned().or(host);
     let is_https = header(request.headers(), "x-forwarded-proto").is_some_and(|p| p.eq_ignore_ascii_case("https"));
     let scheme = if is_https { "https" } else { "http" };
-    format!("{scheme}://{}", host.as_ref().map_or("localhost:9090", Authority::as_str))
+    let host = host.as_ref().map_or("localhost:9090", Authority::as_str);
+    format!("{scheme}://{host}{}", prefixes::forwarded(request.headers()))
 }

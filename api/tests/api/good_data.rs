@@ -221,7 +221,7 @@ async fn browsers_may_export_from_the_origins_of_the_settings() {
             assert_eq!((a.status.as_u16(), a.header("access-control-allow-origin")), (204, allowed), "{path}");
             let expected = if allowed.is_empty() { "" } else { "content-type,x-scope-orgid" };
             assert_eq!(a.header("access-control-allow-headers"), expected, "{path}");
-            assert_eq!(a.header("access-control-allow-credentials"), "", "{path}");
+            assert_eq!(a.header("access-control-allow-credentials") == "true", allowed.starts_with("https"), "{path}");
             let a = client.post(path, &[JSON[0], ("origin", "https://shop.a.com")], "{}").await;
             assert_eq!((a.status.as_u16(), a.header("access-control-allow-origin")), (200, allowed), "{path}");
         }

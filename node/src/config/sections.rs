@@ -504,7 +504,8 @@ pub(crate) struct PrometheusSection {
     pub(crate) kubeconfig_file: String,
     /// Tenant of scraped samples, of the rules in files and objects, and of their results.
     pub(crate) tenant: String,
-    /// URL of Prometheus' pages, to which the links of alerts lead [default: this node's address].
+    /// URL of the web UI, to which the links of alerts lead. If it has a path, all routes are also served below that path, for
+    /// a proxy that keeps it [default: this node's address].
     pub(crate) external_url: String,
 }
 
@@ -550,7 +551,8 @@ pub(crate) struct OtlpSection {
     pub(crate) delta_to_cumulative: bool,
     /// Origins of the web pages that may send traces, logs and metrics to `/v1/…` from a browser, such as
     /// `["https://shop.example.com", "https://*.example.org"]`. By default every page may, as every page may use
-    /// Prometheus' API. Browsers never add the credentials of their users. Empty: none.
+    /// Prometheus' API. Only a listed origin may send with credentials, which exporters that use `sendBeacon` always do.
+    /// Empty: none.
     pub(crate) allowed_origins: Vec<String>,
 }
 

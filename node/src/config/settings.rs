@@ -164,6 +164,7 @@ impl Config {
             require_tenant: self.tenancy.require_tenant,
             open_metrics: self.access.open_metrics,
             audit_reads: self.access.audit_reads,
+            external_url: self.prometheus.external_url.clone(),
             inflight_bytes_max: size(shares.requests),
             series_cache_bytes: size(shares.series_cache),
             deltas_bytes_max: size(shares.deltas),

@@ -11,6 +11,7 @@ import { logsTests } from './logs';
 import { metricsTests } from './metrics';
 import { onCallTests } from './on-call';
 import { operateTests } from './operate';
+import { proxiesTests } from './proxies';
 import { servicesTests } from './services';
 import { shellTests } from './shell';
 import { closeBrowser } from './support/browser';
@@ -44,6 +45,7 @@ const SUITES: Record<string, () => void> = {
   demo: demoTests,
   'on-call': onCallTests,
   cluster: clusterTests,
+  proxies: proxiesTests,
 };
 
 describe('the web UI', () => {

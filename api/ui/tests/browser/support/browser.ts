@@ -17,6 +17,7 @@ const FLAGS = [
   '--disable-component-update',
   '--disable-sync',
   '--disable-quic',
+  '--host-resolver-rules=MAP *.test 127.0.0.1',
   '--no-first-run',
 ];
 const SCREENSHOTS = process.env.TRINE_SCREENSHOTS;
