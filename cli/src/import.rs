@@ -1,10 +1,10 @@
 //! `trine import`: files of an export, Prometheus' blocks, and the data of running systems, as ordinary writes.
 //!
 //! Each reader hands its facts to the [`intake`]. [`files`] drives the readers of each [`kind`] of file, and [`live`] those of
-//! [`loki`], [`tempo`] and [`prometheus`]. [`bucket`] fetches blocks.
+//! [`loki`], [`tempo`] and [`prometheus`]. [`blocks`] fetches blocks.
 mod array;
 mod block;
-mod bucket;
+mod blocks;
 mod chunk;
 mod deleted;
 mod file;
@@ -126,8 +126,8 @@ pub fn run(flags: &ImportFlags) -> Result<(), Error> {
         FromFlags { from_prometheus: Some(url), .. } => {
             live::run::<Prometheus>(flags, ("--from-prometheus", url), range, now_ms)
         }
-        _ => match bucket::url(flags)? {
-            Some(url) => bucket::run(flags, url, range, now_ms),
+        _ => match blocks::url(flags)? {
+            Some(url) => blocks::run(flags, url, range, now_ms),
             None => files::run(flags, range, now_ms),
         },
     }
