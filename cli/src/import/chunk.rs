@@ -1,6 +1,7 @@
 //! The samples of one of Prometheus' chunks, from a block or from remote read.
 use trine_protocol::chunk::histogram::Histograms;
 use trine_protocol::chunk::{Damaged, Encoding, decode};
+use trine_store::model::STALE_NAN_BITS;
 
 use super::intake::Intake;
 use crate::error::Error;
@@ -9,6 +10,14 @@ use crate::transfer::Range;
 /// Reasons for which a chunk is missing.
 pub(super) const DAMAGED: &str = "damaged chunk[s]";
 pub(super) const UNKNOWN: &str = "chunk[s] of an unknown encoding";
+
+/// Numbers of samples.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Count {
+    pub(super) all: u64,
+    /// The stale markers among them, which `count_over_time` leaves out.
+    pub(super) stale: u64,
+}
 
 pub(super) fn encoding(number: i32) -> Option<Encoding> {
     [Encoding::Xor, Encoding::Histogram, Encoding::FloatHistogram].into_iter().find(|known| *known as i32 == number)
@@ -40,17 +49,20 @@ pub(super) fn deliver(
     }
 }
 
-/// Counts the samples in a range.
-pub(super) fn count((encoding, data): (Encoding, &[u8]), range: Range) -> Result<u64, Damaged> {
-    let mut count = 0;
-    let mut see = |time_ms| count += u64::from((range.start_ms..=range.end_ms).contains(&time_ms));
-    if encoding == Encoding::Xor {
-        decode(data, |time_ms, _| see(time_ms))?;
-    } else {
-        let mut histograms = Histograms::new(data, encoding == Encoding::FloatHistogram)?;
-        while let Some(histogram) = histograms.read()? {
-            see(histogram.timestamp);
+/// Adds the samples in a range to `count`.
+pub(super) fn count((encoding, data): (Encoding, &[u8]), range: Range, count: &mut Count) -> Result<(), Damaged> {
+    let mut see = |time_ms: i64, value: f64| {
+        if (range.start_ms..=range.end_ms).contains(&time_ms) {
+            count.all += 1;
+            count.stale += u64::from(value.to_bits() == STALE_NAN_BITS);
         }
+    };
+    if encoding == Encoding::Xor {
+        return decode(data, see);
     }
-    Ok(count)
+    let mut histograms = Histograms::new(data, encoding == Encoding::FloatHistogram)?;
+    while let Some(histogram) = histograms.read()? {
+        see(histogram.timestamp, histogram.sum);
+    }
+    Ok(())
 }

@@ -1,8 +1,10 @@
-//! The samples of a running Prometheus, Mimir, Cortex or Thanos.
+//! The samples of a running Prometheus, Mimir, Cortex, Thanos or VictoriaMetrics.
 //!
 //! A [`walk`] divides a day into requests whose answers fit into memory and into the server's limits. Each answer is read
 //! whole before it is delivered, so a slow cluster never holds a query of the old system open.
 mod api;
+mod count;
+mod downsampled;
 mod external;
 mod piece;
 mod walk;
@@ -12,15 +14,16 @@ use trine_protocol::text::columns::printable;
 use trine_query::promql::parse_selector;
 use trine_store::index::Matcher;
 
-use self::api::Api;
+use self::api::{Api, Dialect};
 use self::external::Selection;
 use self::walk::{Step, Walk};
+use super::chunk::Count;
 use super::live::{Feed, Source, Task};
 use super::tally::Signal;
 use crate::client::remote::Remote;
 use crate::error::Error;
 use crate::moment::now_ms;
-use crate::transfer::Range;
+use crate::transfer::{Range, day_of};
 
 /// Time that a sample may take from its scrape into the old system.
 const ARRIVAL_MS: i64 = 60_000;
@@ -31,6 +34,7 @@ pub(super) struct Prometheus {
     /// The matchers of each `--match`.
     sets: Vec<Vec<Matcher>>,
     selections: Vec<Selection>,
+    start_ms: i64,
     /// Later samples may reach the old system after their time was read.
     settled_ms: i64,
 }
@@ -52,7 +56,7 @@ impl Source for Prometheus {
         let sets = sets(&task.selectors, parse_selector)?;
         let api = Api::probe(task.old.clone(), task.range.end_ms).await?;
         let selections = external::selections(&api, &task, &sets).await?;
-        Ok(Self { api, sets, selections, settled_ms: now_ms() - ARRIVAL_MS })
+        Ok(Self { api, sets, selections, start_ms: task.range.start_ms, settled_ms: now_ms() - ARRIVAL_MS })
     }
 
     async fn read(&mut self, day: Range, from: Cursor, feed: &Feed) -> Result<(), Error> {
@@ -73,30 +77,39 @@ impl Source for Prometheus {
             let share = cursor.walk.as_ref().map_or(0.0, |walk| day.share_before(walk.reached_ms()));
             feed.reached(&cursor, (cursor.done as f64 + share) / all as f64).await?;
         }
+        if self.api.dialect == Dialect::Queries {
+            for (range, reason) in downsampled::gaps(&self.api, &self.sets, day).await? {
+                feed.gap(range, reason).await?;
+            }
+        }
         Ok(())
     }
 
-    /// Reads the old system a second time, because a stream that is cut between two frames looks complete.
+    /// Asks the old system's query engine, because a stream that is cut between two frames looks complete.
     async fn count(&mut self, day: Range, read: u64, trine: &Remote) -> Result<[u64; 2], Error> {
-        let [old, new] = self.count_both(day.overlap(Range { end_ms: self.settled_ms, ..day }), trine).await?;
+        let (old, new) = self.count_both(day.overlap(Range { end_ms: self.settled_ms, ..day }), trine).await?;
+        // `read` says nothing about a day whose start has expired.
+        let is_whole = day.start_ms == day_of(day.start_ms).max(self.start_ms);
         // Other series of the tenant would hide this loss.
-        if (1..old).contains(&read) && new >= old {
+        if is_whole && read < old && new.all >= old + new.stale {
             return Err(Error::Import(format!(
                 "the old system has {old} samples, but has returned only {read}; import {} again",
                 day.flags()
             )));
         }
         let recent = day.overlap(Range { start_ms: self.settled_ms + 1, ..day });
-        let [recent_old, recent_new] = self.count_both(recent, trine).await?;
-        Ok([read.max(old + recent_old.min(recent_new)), new + recent_new])
+        let (recent_old, recent) = self.count_both(recent, trine).await?;
+        // Queries count no stale markers. The cluster's are added, so that they cannot make up for lost samples.
+        let expected = old + new.stale + recent.all.min(recent_old + recent.stale);
+        Ok([read.max(expected), new.all + recent.all])
     }
 }
 
 impl Prometheus {
-    async fn count_both(&self, range: Option<Range>, trine: &Remote) -> Result<[u64; 2], Error> {
-        let Some(range) = range else { return Ok([0, 0]) };
+    async fn count_both(&self, range: Option<Range>, trine: &Remote) -> Result<(u64, Count), Error> {
+        let Some(range) = range else { return Ok((0, Count::default())) };
         let trine = Api::with_chunks(trine.clone());
-        Ok(tokio::try_join!(count(&self.api, &self.sets, range), count(&trine, &self.sets, range))?.into())
+        tokio::try_join!(count::by_queries(&self.api, &self.sets, range), count::by_reading(&trine, &self.sets, range))
     }
 }
 
@@ -112,19 +125,5 @@ pub(super) fn sets(
 
 /// Counts all samples that the cluster's tenant has in a day.
 pub(super) async fn count_stored(trine: &Remote, day: Range) -> Result<u64, Error> {
-    count(&Api::with_chunks(trine.clone()), &[Vec::new()], day).await
-}
-
-async fn count(api: &Api, sets: &[Vec<Matcher>], day: Range) -> Result<u64, Error> {
-    let mut samples = 0;
-    for matchers in sets {
-        let mut walk = Walk::new(day);
-        while let Some(step) = walk.next(api, matchers).await? {
-            samples += match step {
-                Step::Piece(piece) => piece.count().ok_or_else(|| api.remote.incomplete("a chunk cannot be read"))?,
-                Step::Gap(_, reason) => return Err(Error::Import(reason)),
-            };
-        }
-    }
-    Ok(samples)
+    Ok(count::by_reading(&Api::with_chunks(trine.clone()), &[Vec::new()], day).await?.all)
 }

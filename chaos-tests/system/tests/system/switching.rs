@@ -6,3 +6,4 @@ mod loki;
 mod prometheus;
 mod source;
 mod tempo;
+mod victoria;

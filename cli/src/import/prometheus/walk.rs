@@ -5,14 +5,14 @@
 use serde::{Deserialize, Serialize};
 use trine_store::index::{MatchOp, Matcher};
 
-use super::api::{Api, NAME};
+use super::api::{Api, Dialect, NAME};
 use super::piece::Piece;
 use crate::client::Failure;
 use crate::transfer::Range;
 use crate::transfer::remote_read::{is_plain, selector};
 
 /// Chunks and blocks of Prometheus end at multiples of this time.
-const WINDOW_MS: i64 = 2 * 3_600_000;
+pub(super) const WINDOW_MS: i64 = 2 * 3_600_000;
 /// Values of a label in the first request of a part. A label with so many divides a metric well enough.
 const VALUES_FIRST: usize = 16;
 const VALUES_MAX: usize = 256;
@@ -52,12 +52,16 @@ struct Part {
     values: Option<Vec<String>>,
 }
 
+/// The part of a range in each window, oldest first.
+pub(super) fn windows(range: Range) -> impl DoubleEndedIterator<Item = Range> {
+    let numbers = range.start_ms.div_euclid(WINDOW_MS)..=range.end_ms.div_euclid(WINDOW_MS);
+    numbers.filter_map(move |n| range.overlap(Range { start_ms: n * WINDOW_MS, end_ms: (n + 1) * WINDOW_MS - 1 }))
+}
+
 impl Walk {
     pub(super) fn new(day: Range) -> Self {
-        let numbers = (day.start_ms.div_euclid(WINDOW_MS)..=day.end_ms.div_euclid(WINDOW_MS)).rev();
-        let windows =
-            numbers.filter_map(|n| day.overlap(Range { start_ms: n * WINDOW_MS, end_ms: (n + 1) * WINDOW_MS - 1 }));
-        Self { parts: windows.map(|range| Part::new(range, Vec::new(), Some(NAME.into()))).collect(), gaps_in_a_row: 0 }
+        let parts = windows(day).rev().map(|range| Part::new(range, Vec::new(), Some(NAME.into())));
+        Self { parts: parts.collect(), gaps_in_a_row: 0 }
     }
 
     /// The progress as a time within the current window.
@@ -193,7 +197,11 @@ impl Part {
         }
         let mut others = Matcher::any_of(label, values.chain([""]));
         others.op = MatchOp::NotRegex;
-        api.read(&[self.matchers(base), vec![others]].concat(), self.range).await.map(Some)
+        match api.read(&[self.matchers(base), vec![others]].concat(), self.range).await {
+            // Some hundred names exceed its `-search.maxQueryLen`. Its count would show a cut list.
+            Err(failure) if api.dialect == Dialect::VictoriaMetrics && failure.is_about_query() => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     /// Finds a label that is not fixed and has many values.

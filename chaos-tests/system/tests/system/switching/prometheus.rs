@@ -123,7 +123,7 @@ fn keep_one_frame(answer: &mut Answer) -> bool {
     matches!(split(&answer.body), Split::Frame { to, .. } if !answer.body.split_off(to).is_empty())
 }
 
-fn edit_json(answer: &mut Answer, edit: impl Fn(&mut Value)) {
+pub(super) fn edit_json(answer: &mut Answer, edit: impl Fn(&mut Value)) {
     let mut json = serde_json::from_slice(&answer.body).unwrap();
     edit(&mut json);
     answer.body = json.to_string().into();
@@ -237,7 +237,7 @@ async fn data_that_cannot_be_read_is_named_and_the_rest_is_stored() {
         );
     }
 
-    // Only the second reading shows a stream that ends between two frames.
+    // Only the count shows a stream that ends between two frames.
     let mut once = Some(Fault::Edit(|answer| assert!(keep_one_frame(answer))));
     it.source.fault(move |request| query_of(request).filter(|query| asks_for(query, "up")).and_then(|_| once.take()));
     let text = it.import("--tenant short", 1).await;
@@ -245,6 +245,58 @@ async fn data_that_cannot_be_read_is_named_and_the_rest_is_stored() {
 
     it.import("", 0).await;
     it.assert_all_equal().await;
+}
+
+#[tokio::test]
+async fn a_remote_read_that_hides_series_every_time_is_found_out() {
+    let it = Move::new(4, "").await;
+    let empty = || Fault::Edit(|answer| answer.body.clear());
+    it.source.fault(move |request| query_of(request).map(|_| empty()));
+    assert_eq!(counts_by_day(&it.import("", 1).await), [[2 * PER_HOUR, 0]; 2]);
+
+    it.source.heal();
+    it.import("", 0).await;
+    // The tenant now has enough samples to hide the loss.
+    it.source.fault(move |request| query_of(request).map(|_| empty()));
+    assert_has(&it.import("", 1).await, &["the old system has 840 samples, but has returned only 0"]);
+
+    // A metric that is too large for any query is counted by reading it.
+    it.source.fault(|request| {
+        let is_large = request.parameter("query").is_some_and(|query| query.contains("\"load\""));
+        is_large.then(|| Fault::Status(422, "too many samples".into()))
+    });
+    assert_eq!(counts_by_day(&it.import("--restart", 0).await), [[2 * PER_HOUR; 2]; 2]);
+}
+
+#[tokio::test]
+async fn a_time_that_thanos_query_has_only_downsampled_is_named() {
+    let it = Move::new(4, "").await;
+    let midnight_s = (it.start_ms + 2 * HOUR_MS) as f64 / 1000.0;
+    let without_west = Fault::Edit(|answer| {
+        edit_json(answer, |json| {
+            if let Some(result) = json["data"]["result"].as_array_mut() {
+                result.retain(|series| series["metric"]["site"] != "west");
+            }
+        });
+    });
+    it.source.fault(move |request| {
+        if request.target.starts_with("/api/v1/stores") {
+            let stores = json!({"store": [{"labelSets": [{"site": "east"}, {"site": "west"}]}]});
+            return Some(Fault::Status(200, json!({"status": "success", "data": stores}).to_string()));
+        }
+        let is_raw = request.parameter("max_source_resolution").is_some_and(|step| step == "0s");
+        let is_old = request.parameter("time").is_some_and(|time| time.parse::<f64>().unwrap() < midnight_s);
+        if is_raw && is_old {
+            return Some(without_west.clone());
+        }
+        query_of(request).map(|_| Fault::Status(404, String::new()))
+    });
+    for flags in ["--dry-run", ""] {
+        let text = it.import(flags, 1).await;
+        assert_has(&text, &["T22:00:00Z --end", "T23:59:59.999Z: the data exists only downsampled", "{site=\"west\"}"]);
+        assert_eq!(text.matches("not read: ").count(), 1, "{text}");
+    }
+    it.import("--match {site=\"east\"}", 0).await;
 }
 
 #[tokio::test]
