@@ -1,7 +1,7 @@
 //! `trine import`: files of an export, Prometheus' blocks, and the data of running systems, as ordinary writes.
 //!
 //! Each reader hands its facts to the [`intake`]. [`files`] drives the readers of each [`kind`] of file, and [`live`] those of
-//! [`loki`], [`tempo`] and [`prometheus`]. [`blocks`] fetches blocks.
+//! [`loki`], [`tempo`] and [`prometheus`]. [`blocks`] plans the import of a bucket or a folder of blocks.
 mod array;
 mod block;
 mod blocks;
@@ -33,10 +33,13 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 
+use self::blocks::{Bucket, Folders, Import};
+use self::input::Found;
 use self::live::flags::FromFlags;
 use self::loki::Loki;
 use self::prometheus::Prometheus;
 use self::tempo::Tempo;
+use crate::client::connection::note_tenant_of_environment;
 use crate::client::sign_in::{CONNECTION, SignIn};
 use crate::client::url::with_scheme;
 use crate::error::Error;
@@ -52,6 +55,8 @@ const IMPORT_EXAMPLES: &str = "Examples:
   trine import --from-tempo http://tempo:3200 --start -7d
   trine import --from-prometheus http://mimir:8080/prometheus --start -30d \\
     --from-tenant team-a --tenant team-a
+  trine import --from-prometheus http://vmselect:8481/select/0/prometheus \\
+    --start -30d
   trine import s3://mimir/team-a --object-store endpoint=http://minio:9000
 
 The command reads OpenMetrics text, log lines in JSON, traces in OTLP's protobuf, and Prometheus' blocks. Files may \
@@ -84,7 +89,7 @@ pub struct ImportFlags {
     /// Leave out data after this time.
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) end: Option<Moment>,
-    /// PromQL selectors, or one LogQL query or TraceQL search, for the old system [default: everything].
+    /// PromQL selectors, or one LogQL query or TraceQL search. Selects blocks by their external labels [default: everything].
     #[arg(long = "match", value_name = "SELECTOR")]
     pub(crate) selectors: Vec<String>,
     /// External label to leave out, such as `replica`. Repeatable.
@@ -96,6 +101,9 @@ pub struct ImportFlags {
     /// Access to the bucket, with a key of `[object_store]`. Repeatable.
     #[arg(long, value_name = "KEY=VALUE", conflicts_with_all = ["from_prometheus", "from_loki", "from_tempo"])]
     pub(crate) object_store: Vec<String>,
+    /// Directory for files that are fetched from a bucket [default: $TMPDIR, or else /tmp, or else the working directory].
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["from_prometheus", "from_loki", "from_tempo"])]
+    pub(crate) temp_dir: Option<PathBuf>,
     /// Read and check all data, show the counts, and send nothing. Needs no cluster.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -126,9 +134,43 @@ pub fn run(flags: &ImportFlags) -> Result<(), Error> {
         FromFlags { from_prometheus: Some(url), .. } => {
             live::run::<Prometheus>(flags, ("--from-prometheus", url), range, now_ms)
         }
-        _ => match blocks::url(flags)? {
-            Some(url) => blocks::run(flags, url, range, now_ms),
-            None => files::run(flags, range, now_ms),
-        },
+        _ => run_paths(flags, range, now_ms),
     }
+}
+
+/// Imports files and blocks. Both are checked before either is sent.
+fn run_paths(flags: &ImportFlags, range: Range, now_ms: i64) -> Result<(), Error> {
+    let paths: Vec<PathBuf> = flags.paths.iter().map(|path| input::local(path)).collect();
+    let url = paths.iter().filter(|path| !path.exists()).filter_map(|path| path.to_str()).find(|it| it.contains("://"));
+    let Found { files, blocks } = match url {
+        Some(_) if paths.len() > 1 => return Err(Error::Usage("a bucket must be the only PATH of an import".into())),
+        Some(_) => Found::default(),
+        None if !flags.object_store.is_empty() => {
+            return Err(Error::Usage("the settings of --object-store do not apply to files".into()));
+        }
+        None => input::find(&paths)?,
+    };
+    if let Some(file) = files.first().filter(|_| !flags.selectors.is_empty() || !flags.drop_labels.is_empty()) {
+        return Err(Error::Usage(format!("--match and --drop-label do not apply to files, such as {}", file.name())));
+    }
+    if !flags.dry_run {
+        note_tenant_of_environment(flags.tenant.as_deref())?;
+    }
+    let blocks = match url {
+        Some(url) => Some(Import::new(flags, Box::new(Bucket::new(url, flags)?), range, now_ms)?),
+        None if blocks.is_empty() => None,
+        None => Some(Import::new(flags, Box::new(Folders::new(blocks)), range, now_ms)?),
+    };
+    let blocks = blocks.filter(|blocks| !blocks.is_empty());
+    if files.is_empty() {
+        let nothing = || Error::Import("there is nothing to import, because all blocks are skipped".into());
+        return blocks.ok_or_else(nothing)?.run();
+    }
+    let tally = files::run(flags, &files, range, now_ms)?;
+    blocks.map_or(Ok(()), Import::run)?;
+    tally.complete(if flags.dry_run {
+        "an import would lack the data that is listed as missing"
+    } else {
+        "the import lacks the data that is listed as missing; everything else is stored"
+    })
 }

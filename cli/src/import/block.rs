@@ -12,11 +12,6 @@ mod symbols;
 mod tests;
 mod tombstones;
 
-use std::io::Read;
-use std::path::Path;
-
-use serde::Deserialize;
-
 use self::chunks::Chunks;
 use self::fault::Fault;
 pub(super) use self::folder::Folder;
@@ -26,36 +21,17 @@ use super::chunk;
 use super::intake::Intake;
 use super::tally::Place;
 use crate::error::Error;
-use crate::transfer::Range;
-use crate::transfer::remote_write::Metadata;
+use crate::transfer::remote_write::{Metadata, Pairs};
 
-/// Longest `meta.json` that is read. It lists the blocks that were merged.
-pub(super) const META_BYTES_MAX: u64 = 16 << 20;
 pub(super) const UNREADABLE: &str = "block[s] that cannot be read";
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Meta {
-    min_time: i64,
-    /// The first time behind the block.
-    max_time: i64,
-}
-
-/// The times that a block says it covers. `None` if its `meta.json` is damaged; the samples do not depend on that file.
-pub(super) fn times(dir: &Path) -> Option<Range> {
-    let file = std::fs::File::open(dir.join("meta.json")).ok()?.take(META_BYTES_MAX);
-    let meta: Meta = serde_json::from_reader(std::io::BufReader::new(file)).ok()?;
-    Some(Range { start_ms: meta.min_time, end_ms: meta.max_time.saturating_sub(1) })
-}
-
-pub(super) fn read(dir: &Path, from: Place, intake: &mut Intake) -> Result<(), Error> {
-    if times(dir).is_some_and(|times| intake.range().overlap(times).is_none()) {
-        return Ok(());
-    }
-    read_folder(&dir, from, intake)
-}
-
-pub(super) fn read_folder(folder: &dyn Folder, from: Place, intake: &mut Intake) -> Result<(), Error> {
+/// Reads a block from a place on. `relabel` gets the labels of each series.
+pub(super) fn read(
+    folder: &dyn Folder,
+    mut relabel: impl FnMut(&mut Pairs),
+    from: Place,
+    intake: &mut Intake,
+) -> Result<(), Error> {
     let mut index = match folder.open("index")?.map_err(Fault::Io).and_then(|file| Index::open(file, from.offset)) {
         Ok(index) => index,
         Err(fault) => return intake.damage(UNREADABLE, format_args!("index: {fault}")),
@@ -81,7 +57,7 @@ pub(super) fn read_folder(folder: &dyn Folder, from: Place, intake: &mut Intake)
                     Ok(stones) => stones,
                     Err(fault) => return intake.damage(UNREADABLE, format_args!("tombstones: {fault}")),
                 };
-                folder.labels().iter().for_each(|(name, value)| series.labels.set(name, value));
+                relabel(&mut series.labels);
                 let first = if series.offset == from.offset { from.units } else { 0 };
                 read_series(&series, first, stones, &mut chunks, index.share(), intake)?;
             }

@@ -1,13 +1,17 @@
-//! The blocks of Mimir, Cortex or Thanos in a bucket. Nothing here writes to the bucket.
+//! The blocks of Prometheus, Mimir, Cortex or Thanos, in a bucket or in folders. Nothing here writes to either.
 //!
-//! Blocks are read in the order of their ids, which is the order in which they were made. A compactor may go on meanwhile: its
-//! results have later ids, and the bucket is listed until it has no further block to read.
+//! One [`plan`] chooses the blocks of any [`store`]. They are read in the order of their ids, which is the order in which they
+//! were made. A compactor may go on meanwhile: its results have later ids, and a bucket is listed until it has no further
+//! block to read.
 mod access;
-mod folder;
+mod bucket;
+mod downsampled;
+mod folders;
 mod meta;
 mod overlap;
 mod plan;
 mod progress;
+mod scratch;
 mod store;
 
 use std::cmp::Ordering;
@@ -15,20 +19,22 @@ use std::cmp::Ordering;
 use serde::Deserialize;
 use serde_json::json;
 
-use self::folder::Fetched;
+pub(super) use self::bucket::Bucket;
+pub(super) use self::folders::Folders;
+use self::meta::Block;
 use self::plan::{Choice, Plan};
 use self::progress::Progress;
-use self::store::Store;
+use self::store::{Store, Stored};
 use super::intake::{Intake, Pass};
 use super::live::proof::Proof;
 use super::live::{CLUSTER_RETRY, COUNT_MS_MAX};
 use super::retention::Retention;
 use super::sender::Sender;
+use super::shadowed::StoredSamples;
 use super::tally::{Place, Position, Signal, Tally};
 use super::upload::Upload;
 use super::{ImportFlags, block, prometheus};
 use crate::client::block_on;
-use crate::client::connection::note_tenant_of_environment;
 use crate::client::remote::Remote;
 use crate::error::Error;
 use crate::moment::{now_ms, utc};
@@ -37,84 +43,116 @@ use crate::transfer::bar::{Bar, Done};
 use crate::transfer::checkpoint::Checkpoint;
 use crate::transfer::{DAY_MS, Range};
 
-/// Returns the URL among the paths. Fails if the other flags do not fit.
-pub(super) fn url(flags: &ImportFlags) -> Result<Option<&str>, Error> {
-    let absent = flags.paths.iter().filter(|path| !path.exists());
-    let url = absent.filter_map(|path| path.to_str()).find(|path| path.contains("://"));
-    let has_flags = [&flags.selectors, &flags.drop_labels, &flags.object_store].iter().any(|values| !values.is_empty());
-    match url {
-        Some(_) if flags.paths.len() > 1 => Err(Error::Usage("a bucket must be the only PATH of an import".into())),
-        None if has_flags => Err(Error::Usage("--match, --drop-label and --object-store do not apply to files".into())),
-        url => Ok(url),
+/// An import that has passed its checks, and has sent nothing yet.
+pub(super) struct Import {
+    store: Box<dyn Store>,
+    choice: Choice,
+    plan: Plan,
+    position: Position,
+    /// `None` in a dry run.
+    target: Option<Target>,
+}
+
+struct Target {
+    trine: Remote,
+    retention: Retention,
+    upload: Upload,
+}
+
+impl Import {
+    /// Makes the plan, and prints it.
+    pub(super) fn new(flags: &ImportFlags, store: Box<dyn Store>, range: Range, now_ms: i64) -> Result<Self, Error> {
+        let choice = Choice::new(&flags.selectors, &flags.drop_labels)?;
+        // Without an end, the import would follow new blocks for ever.
+        let range = if flags.end.is_none() && store.is_live() { Range { end_ms: now_ms, ..range } } else { range };
+        let target = if flags.dry_run { None } else { Some(Target::new(flags, &*store)?) };
+        let checkpoint = target.as_ref().filter(|_| !flags.resume.restart).map(|target| &target.upload.checkpoint);
+        let saved = checkpoint.and_then(Checkpoint::load::<Position>);
+        let plan = Plan::new(&*store, &choice, saved.as_ref().map_or(range, |position| position.range))?;
+        out::print(plan.text() + &plan.downsampled_text())?;
+        if saved.is_some() {
+            out::note("continuing the interrupted import; --restart begins anew")?;
+        } else {
+            plan.check(&choice)?;
+            match &target {
+                Some(Target { retention, .. }) => {
+                    retention.check(&store.name(), Signal::Metrics, plan.oldest_ms().max(range.start_ms), now_ms)?;
+                }
+                None => out::print(plan.table(&*store))?,
+            }
+        }
+        Ok(Self { store, choice, plan, position: saved.unwrap_or_else(|| Position::new(range)), target })
+    }
+
+    /// Whether all blocks are skipped, and no earlier run has read one.
+    pub(super) fn is_empty(&self) -> bool {
+        self.plan.blocks.is_empty() && self.position.state.is_null()
+    }
+
+    pub(super) fn run(self) -> Result<(), Error> {
+        let Self { store, choice, plan, position, target } = self;
+        let range = position.range;
+        let intake = |pass| Intake::of_system(pass, store.noun(), Signal::Metrics, position);
+        let Some(Target { trine, retention, upload }) = target else {
+            let (tally, progress) = copy(&*store, &choice, plan, intake(Pass::Show))?;
+            out::print(tally.text("would import") + &progress.exported_text())?;
+            return tally.complete("an import would lack the data that is listed as missing");
+        };
+        let checkpoint = upload.checkpoint.clone();
+        let (tally, progress) = copy(&*store, &choice, plan, intake(Pass::Send(Box::new(upload))))?;
+        out::print(tally.text("imported") + &progress.exported_text() + &progress.uncounted_text())?;
+
+        let proof = block_on(prove(&trine, store.noun(), &tally, range, retention))?;
+        let complete = tally.complete("the import lacks the data that is listed as missing; everything else is stored");
+        // If only a count has failed, the next run need not read everything again.
+        if proof.is_counted() || complete.is_err() {
+            checkpoint.remove()?;
+        }
+        out::print(proof.text())?;
+        complete.and_then(|()| proof.check())
     }
 }
 
-pub(super) fn run(flags: &ImportFlags, url: &str, range: Range, now_ms: i64) -> Result<(), Error> {
-    let choice = Choice::new(&flags.selectors, &flags.drop_labels)?;
-    let store = Store::new(access::open(url, &flags.object_store)?);
-    // Without an end, the import would follow new blocks for ever.
-    let range = Range { end_ms: if flags.end.is_some() { range.end_ms } else { now_ms }, ..range };
-    if !flags.dry_run {
-        return import(flags, &store, &choice, range, now_ms);
+impl Target {
+    fn new(flags: &ImportFlags, store: &dyn Store) -> Result<Self, Error> {
+        let tenant = flags.tenant.as_deref();
+        let trine = Remote::trine(&flags.url, &flags.sign_in, tenant, CLUSTER_RETRY)?;
+        block_on(trine.check_is_trine())?;
+        let sender = Sender::new(flags)?;
+        let retention = Retention::ask(&sender, tenant, &[Signal::Metrics])?;
+        let from = (store.identity(), &flags.selectors, &flags.drop_labels);
+        let job = format!("import {:?}", (&flags.url, tenant, &flags.sign_in, flags.start, flags.end, from));
+        let checkpoint = Checkpoint::new(&flags.resume, None, &job)?;
+        // Merged replicas record other values for the same times, and the user has asked for one of them.
+        let stored = flags.drop_labels.is_empty().then(|| StoredSamples::new(flags, &sender)).transpose()?;
+        let mut upload = Upload::new(sender, retention, checkpoint);
+        upload.stored = stored;
+        Ok(Self { trine, retention, upload })
     }
-    let plan = Plan::new(&store, &choice, range)?;
-    out::print(plan.text())?;
-    plan.check(&choice)?;
-    out::print(plan.table())?;
-    let intake = Intake::of_system(Pass::Show, "bucket", Signal::Metrics, Position::new(range));
-    let (tally, _) = copy(&store, &choice, plan, intake)?;
-    out::print(tally.text("would import"))?;
-    tally.complete("an import would lack the data that is listed as missing")
-}
-
-fn import(flags: &ImportFlags, store: &Store, choice: &Choice, range: Range, now_ms: i64) -> Result<(), Error> {
-    let tenant = flags.tenant.as_deref();
-    note_tenant_of_environment(tenant)?;
-    let trine = Remote::trine(&flags.url, &flags.sign_in, tenant, CLUSTER_RETRY)?;
-    block_on(trine.check_is_trine())?;
-    let sender = Sender::new(flags)?;
-    let retention = Retention::ask(&sender, tenant, &[Signal::Metrics])?;
-    let from = (store.identity(), &flags.selectors, &flags.drop_labels);
-    let job = format!("import {:?}", (&flags.url, tenant, &flags.sign_in, flags.start, flags.end, from));
-    let checkpoint = Checkpoint::new(&flags.resume, None, &job)?;
-    let saved = checkpoint.load::<Position>().filter(|_| !flags.resume.restart);
-    let range = saved.as_ref().map_or(range, |position| position.range);
-    let plan = Plan::new(store, choice, range)?;
-    out::print(plan.text())?;
-    if saved.is_some() {
-        out::note("continuing the interrupted import; --restart begins anew")?;
-    } else {
-        plan.check(choice)?;
-        retention.check(&store.url(), Signal::Metrics, plan.oldest_ms().max(range.start_ms), now_ms)?;
-    }
-    let pass = Pass::Send(Box::new(Upload::new(sender, retention, checkpoint.clone())));
-    let intake = Intake::of_system(pass, "bucket", Signal::Metrics, saved.unwrap_or_else(|| Position::new(range)));
-    let (tally, progress) = copy(store, choice, plan, intake)?;
-    out::print(tally.text("imported") + &progress.text())?;
-
-    let proof = block_on(prove(&trine, &tally, range, retention))?;
-    let complete = tally.complete("the import lacks the data that is listed as missing; everything else is stored");
-    // If only a count has failed, the next run need not read everything again.
-    if proof.is_counted() || complete.is_err() {
-        checkpoint.remove()?;
-    }
-    out::print(proof.text())?;
-    complete.and_then(|()| proof.check())
 }
 
 /// Reads all blocks from the intake's position on.
-fn copy(store: &Store, choice: &Choice, mut plan: Plan, mut intake: Intake) -> Result<(Tally, Progress), Error> {
+fn copy(store: &dyn Store, choice: &Choice, mut plan: Plan, mut intake: Intake) -> Result<(Tally, Progress), Error> {
     let mut progress = Progress::deserialize(&intake.position().state).unwrap_or_default();
-    while read_blocks(store, &plan, &mut progress, &mut intake)? {
+    let announced = plan.downsampled_text();
+    while read_blocks(store, &plan, &mut progress, &mut intake)? && store.is_live() {
         plan = Plan::new(store, choice, intake.range())?;
     }
-    intake.begin_block(store.url(), json!(progress), [1.0, 1.0], false);
+    intake.begin_block(store.name(), json!(progress), [1.0, 1.0], false);
     plan.damaged.iter().try_for_each(|text| intake.damage(block::UNREADABLE, text))?;
-    Ok((intake.close()?, progress))
+    let mut tally = intake.close()?;
+    // Raw blocks may have expired during the import.
+    if plan.downsampled_text() != announced {
+        out::print(plan.downsampled_text())?;
+    }
+    if !plan.downsampled.is_empty() {
+        tally.miss(plan.downsampled.len() as u64, "range[s] that [exists|exist] only downsampled");
+    }
+    Ok((tally, progress))
 }
 
 /// Reads the blocks that are left of a plan. Returns whether there were any.
-fn read_blocks(store: &Store, plan: &Plan, progress: &mut Progress, intake: &mut Intake) -> Result<bool, Error> {
+fn read_blocks(store: &dyn Store, plan: &Plan, progress: &mut Progress, intake: &mut Intake) -> Result<bool, Error> {
     progress.adopt(&plan.blocks);
     let Position { input: ended, place, .. } = *intake.position();
     let all: f64 = plan.blocks.iter().map(|block| block.samples.max(1) as f64).sum();
@@ -126,26 +164,39 @@ fn read_blocks(store: &Store, plan: &Plan, progress: &mut Progress, intake: &mut
             Ordering::Equal if ended == 0 => place,
             Ordering::Less | Ordering::Equal => continue,
             Ordering::Greater => {
-                progress.begin(block);
+                progress.begin(block, &intake.position().tally);
                 Place::default()
             }
         };
         has_read = true;
-        intake.begin_block(block.id.clone(), json!(progress), shares, progress.is_counted);
-        let folder = Fetched::new(store, block);
-        match block::read_folder(&folder, from, intake) {
+        intake.begin_block(store.path(&block.id), json!(progress), shares, progress.is_counted);
+        let folder = Stored::new(store, &block.id);
+        match block::read(&folder, |labels| block.label(labels, &mut progress.exported), from, intake) {
+            Ok(()) => check_count(block, progress, intake)?,
             Err(gone) if folder.is_gone() => intake.note(gone)?,
-            read => read?,
+            Err(error) => return Err(error),
         }
         intake.end()?;
     }
     Ok(has_read)
 }
 
+/// Compares the samples that were read with the count of the block's writer, because checksums do not show a lost series.
+fn check_count(block: &Block, progress: &Progress, intake: &mut Intake) -> Result<(), Error> {
+    let is_whole = intake.range().overlap(block.times) == Some(block.times);
+    match progress.samples_of_block(&intake.position().tally) {
+        Some(read) if is_whole && read < block.samples => intake.damage(
+            "block[s] with too few samples",
+            format_args!("meta.json counts {} samples, but the chunks have {read}", block.samples),
+        ),
+        _ => Ok(()),
+    }
+}
+
 /// Counts each day that has samples in the cluster, too.
-async fn prove(trine: &Remote, tally: &Tally, range: Range, retention: Retention) -> Result<Proof, Error> {
+async fn prove(trine: &Remote, noun: &str, tally: &Tally, range: Range, retention: Retention) -> Result<Proof, Error> {
     let bar = Bar::new("counting", Done::default());
-    let mut proof = Proof::new("samples", "the bucket");
+    let mut proof = Proof::new("samples", noun);
     let mut done = Done::default();
     for (&start_ms, &read) in &tally.days {
         let Some(day) = range.overlap(Range { start_ms, end_ms: start_ms.saturating_add(DAY_MS - 1) }) else {

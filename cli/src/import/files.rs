@@ -1,4 +1,4 @@
-//! The import of files and blocks.
+//! The import of files.
 //!
 //! It reads everything twice. The first pass only looks at the times, so that data older than the retention is refused before
 //! anything is written. The second pass sends.
@@ -11,27 +11,25 @@ use super::kind::Kind;
 use super::retention::Retention;
 use super::sender::Sender;
 use super::shadowed::StoredSamples;
-use super::tally::{Place, Position, Seen, Signal};
+use super::tally::{Place, Position, Seen, Signal, Tally};
 use super::upload::Upload;
-use super::{ImportFlags, block, logs, openmetrics, traces};
-use crate::client::connection::note_tenant_of_environment;
+use super::{ImportFlags, logs, openmetrics, traces};
 use crate::error::Error;
 use crate::out;
 use crate::transfer::checkpoint::Checkpoint;
 use crate::transfer::{Range, time_text};
 
-pub(super) fn run(flags: &ImportFlags, range: Range, now_ms: i64) -> Result<(), Error> {
-    let inputs = input::find(&flags.paths)?;
+/// Imports the files, and prints the tally.
+pub(super) fn run(flags: &ImportFlags, inputs: &[Input], range: Range, now_ms: i64) -> Result<Tally, Error> {
     if flags.dry_run {
-        return show(&inputs, range);
+        return show(inputs, range);
     }
-    note_tenant_of_environment(flags.tenant.as_deref())?;
     let sender = Sender::new(flags)?;
     let signals: Vec<_> = inputs.iter().filter_map(|input| input.kind.signal()).collect();
     let retention = Retention::ask(&sender, flags.tenant.as_deref(), &signals)?;
     let job = format!(
         "import {:?}",
-        (&flags.url, &flags.tenant, &flags.sign_in, flags.start, flags.end, input::identities(&inputs))
+        (&flags.url, &flags.tenant, &flags.sign_in, flags.start, flags.end, input::identities(inputs))
     );
     let checkpoint = Checkpoint::new(&flags.resume, None, &job)?;
     let position = match checkpoint.load::<Position>().filter(|_| !flags.resume.restart) {
@@ -40,7 +38,7 @@ pub(super) fn run(flags: &ImportFlags, range: Range, now_ms: i64) -> Result<(), 
             position
         }
         None => {
-            check_times(&inputs, range, &retention, now_ms)?;
+            check_times(inputs, range, &retention, now_ms)?;
             Position::new(range)
         }
     };
@@ -50,13 +48,13 @@ pub(super) fn run(flags: &ImportFlags, range: Range, now_ms: i64) -> Result<(), 
     let mut upload = Upload::new(sender, retention, checkpoint);
     upload.deletions = deletions;
     upload.stored = stored;
-    let mut intake = Intake::new(Pass::Send(Box::new(upload)), &inputs, position);
+    let mut intake = Intake::new(Pass::Send(Box::new(upload)), inputs, position);
     for (number, input) in inputs.iter().enumerate().skip(first) {
         read(number, input, std::mem::take(&mut from), &mut intake)?;
     }
     let tally = intake.finish()?;
     out::print(tally.text("imported"))?;
-    tally.complete("the import lacks the data that is listed as missing; everything else is stored")
+    Ok(tally)
 }
 
 /// Reads one input from a place on.
@@ -66,7 +64,6 @@ pub(super) fn read(number: usize, input: &Input, from: Place, intake: &mut Intak
         Kind::OpenMetrics => openmetrics::read(input, from, intake)?,
         Kind::Logs => logs::read(input, from, intake)?,
         Kind::Traces => traces::read(input, from, intake)?,
-        Kind::Block => block::read(&input.path, from, intake)?,
         Kind::Empty => {}
     }
     intake.end()
@@ -78,18 +75,14 @@ fn check_times(inputs: &[Input], range: Range, retention: &Retention, now_ms: i6
     for (number, input) in inputs.iter().enumerate() {
         let is_at_risk = |signal: &_| retention.oldest_ms(*signal, now_ms) > range.start_ms;
         let Some(signal) = input.kind.signal().filter(is_at_risk) else { continue };
-        // A block tells its times, so it need not be read.
-        let oldest_ms = match (input.kind == Kind::Block).then(|| block::times(&input.path)).flatten() {
-            Some(times) => range.overlap(times).map(|overlap| overlap.start_ms),
-            None => read(number, input, Place::default(), &mut intake)?.times.map(|times| times.start_ms),
-        };
+        let oldest_ms = read(number, input, Place::default(), &mut intake)?.times.map(|times| times.start_ms);
         oldest_ms.map_or(Ok(()), |oldest_ms| retention.check(&input.name(), signal, oldest_ms, now_ms))?;
     }
     Ok(())
 }
 
 /// Prints the contents of the inputs.
-fn show(inputs: &[Input], range: Range) -> Result<(), Error> {
+fn show(inputs: &[Input], range: Range) -> Result<Tally, Error> {
     let mut intake = Intake::new(Pass::Show, inputs, Position::new(range));
     let mut rows = vec![["PATH", "KIND", "COUNT", "OLDEST", "NEWEST"].map(String::from).to_vec()];
     for (number, input) in inputs.iter().enumerate() {
@@ -100,5 +93,5 @@ fn show(inputs: &[Input], range: Range) -> Result<(), Error> {
     let tally = intake.finish()?;
     out::print(listed(&rows))?;
     out::print(tally.text("would import"))?;
-    tally.complete("an import would lack the data that is listed as missing")
+    Ok(tally)
 }

@@ -13,8 +13,20 @@ use crate::out;
 const DEPTH_MAX: usize = 16;
 /// The entries of a block's directory. A damaged block may lack one.
 const BLOCK_PARTS: [&str; 3] = ["index", "chunks", "meta.json"];
+/// Entries with which Mimir, Cortex and Thanos manage the blocks beside them.
+const BOOKKEEPING: [&str; 6] =
+    ["bucket-index.json", "bucket-index.json.gz", "markers", "debug", "__mimir_cluster", "thanos.shipper.json"];
+/// Length of a block's id.
+const ULID_CHARS: usize = 26;
 
-/// A file, or the directory of a block.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) files: Vec<Input>,
+    /// The directory of each block.
+    pub(super) blocks: Vec<PathBuf>,
+}
+
+/// A file.
 #[derive(Debug)]
 pub(super) struct Input {
     pub(super) path: PathBuf,
@@ -24,20 +36,14 @@ pub(super) struct Input {
 }
 
 impl Input {
-    /// A file, or a block if `path` is a directory.
     pub(super) fn open(path: &Path) -> Result<Self, Error> {
         let about = path.metadata().map_err(io(format!("read {}", name(path))))?;
-        let (kind, bytes) = match () {
-            () if about.is_file() => (kind::of_file(path, &name(path))?, about.len()),
-            () if about.is_dir() => (Kind::Block, bytes_in(path) + bytes_in(&path.join("chunks"))),
-            () => {
-                return Err(Error::Import(format!(
-                    "{} is no regular file, so it cannot be read twice; save it as one",
-                    name(path)
-                )));
-            }
-        };
-        Ok(Self { path: path.to_owned(), kind, bytes, modified: about.modified().ok() })
+        if !about.is_file() {
+            let advice = "so it cannot be read twice; save it as one";
+            return Err(Error::Import(format!("{} is no regular file, {advice}", name(path))));
+        }
+        let kind = kind::of_file(path, &name(path))?;
+        Ok(Self { path: path.to_owned(), kind, bytes: about.len(), modified: about.modified().ok() })
     }
 
     /// The path as a terminal may show it.
@@ -47,19 +53,30 @@ impl Input {
 }
 
 /// Finds all inputs. Fails if a file has an unknown kind, or if there is none.
-pub(super) fn find(paths: &[PathBuf]) -> Result<Vec<Input>, Error> {
-    let mut inputs = Vec::new();
+pub(super) fn find(paths: &[PathBuf]) -> Result<Found, Error> {
+    let mut found = Found::default();
+    let count = |found: &Found| found.files.len() + found.blocks.len();
     for path in paths {
-        let before = inputs.len();
-        add(path, 0, &mut inputs)?;
-        if inputs.len() == before {
+        let before = count(&found);
+        add(path, 0, &mut found)?;
+        if count(&found) == before {
             out::note(format!("{}: no files to import", name(path)))?;
         }
     }
-    if inputs.is_empty() {
+    if count(&found) == 0 {
         return Err(Error::Import(format!("there is nothing to import; {}", kind::KINDS)));
     }
-    Ok(inputs)
+    Ok(found)
+}
+
+/// The path of a `file://` URL. Any other path stays as it is.
+pub(super) fn local(path: &Path) -> PathBuf {
+    let url = path.to_str().filter(|_| !path.exists());
+    let Some((url, rest)) = url.and_then(|url| Some((url, url.strip_prefix("file://")?))) else {
+        return path.to_owned();
+    };
+    // A relative path has no URL, but `file://copy` can mean nothing else.
+    reqwest::Url::parse(url).ok().and_then(|url| url.to_file_path().ok()).unwrap_or_else(|| rest.into())
 }
 
 /// Facts that change when an input does, so that an old position is not used for new contents.
@@ -67,9 +84,13 @@ pub(super) fn identities(inputs: &[Input]) -> Vec<(Option<PathBuf>, u64, Option<
     inputs.iter().map(|input| (input.path.canonicalize().ok(), input.bytes, input.modified)).collect()
 }
 
-fn add(path: &Path, depth: usize, inputs: &mut Vec<Input>) -> Result<(), Error> {
-    if !path.is_dir() || is_block(path) {
-        inputs.push(Input::open(path)?);
+fn add(path: &Path, depth: usize, found: &mut Found) -> Result<(), Error> {
+    if !path.is_dir() {
+        found.files.push(Input::open(path)?);
+        return Ok(());
+    }
+    if is_block(path) {
+        found.blocks.push(path.to_owned());
         return Ok(());
     }
     if depth > DEPTH_MAX {
@@ -89,7 +110,29 @@ fn add(path: &Path, depth: usize, inputs: &mut Vec<Input>) -> Result<(), Error> 
         let advice = "import a snapshot from POST /api/v1/admin/tsdb/snapshot to get them";
         out::note(format!("warning: {}: only blocks are read, and they lack the newest hours; {advice}", name(path)))?;
     }
-    entries.iter().try_for_each(|entry| add(entry, depth + 1, inputs))
+    if entries.iter().any(|entry| is_block(entry)) {
+        return entries.iter().try_for_each(|entry| add_beside_blocks(entry, depth + 1, found));
+    }
+    entries.iter().try_for_each(|entry| add(entry, depth + 1, found))
+}
+
+/// The copy of a bucket has further files, which the import of the bucket never sees.
+fn add_beside_blocks(path: &Path, depth: usize, found: &mut Found) -> Result<(), Error> {
+    let own_name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    if BOOKKEEPING.contains(&own_name) {
+        return Ok(());
+    }
+    // An upload that broke off may have left any part of a block.
+    if path.is_dir() && is_ulid(own_name) {
+        found.blocks.push(path.to_owned());
+        return Ok(());
+    }
+    match add(path, depth, found) {
+        Err(Error::Import(_)) if path.is_file() => {
+            out::note(format!("skipping {}, which lies beside blocks and is of an unknown kind", name(path)))
+        }
+        added => added,
+    }
 }
 
 /// The entries of a directory by name, without hidden ones. The names of blocks sort by the time at which they were written.
@@ -104,11 +147,11 @@ fn is_block(dir: &Path) -> bool {
     BLOCK_PARTS.iter().filter(|part| dir.join(part).exists()).count() >= 2
 }
 
-fn bytes_in(dir: &Path) -> u64 {
-    let files = dir.read_dir().into_iter().flatten().flatten().filter_map(|entry| entry.path().metadata().ok());
-    files.filter(std::fs::Metadata::is_file).map(|file| file.len()).sum()
+pub(super) fn is_ulid(name: &str) -> bool {
+    name.len() == ULID_CHARS && name.chars().all(|c| c.is_ascii_digit() || c.is_ascii_uppercase())
 }
 
-fn name(path: &Path) -> String {
+/// A path as a terminal may show it.
+pub(super) fn name(path: &Path) -> String {
     printable(&path.display().to_string())
 }

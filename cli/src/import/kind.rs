@@ -19,14 +19,13 @@ pub(super) enum Kind {
     OpenMetrics,
     Logs,
     Traces,
-    Block,
     Empty,
 }
 
 impl Kind {
     pub(super) fn signal(self) -> Option<Signal> {
         match self {
-            Self::OpenMetrics | Self::Block => Some(Signal::Metrics),
+            Self::OpenMetrics => Some(Signal::Metrics),
             Self::Logs => Some(Signal::Logs),
             Self::Traces => Some(Signal::Traces),
             Self::Empty => None,
@@ -38,7 +37,6 @@ impl Kind {
             Self::OpenMetrics => "OpenMetrics",
             Self::Logs => "log lines",
             Self::Traces => "OTLP traces",
-            Self::Block => "Prometheus block",
             Self::Empty => "empty",
         }
     }

@@ -1,16 +1,35 @@
 //! Blocks that the tests write by themselves, whole and damaged. The tests of the program read those of a real Prometheus.
+use std::fs::File;
 use std::path::Path;
 
 use trine_protocol::chunk;
 use trine_store::codec::{put_bytes, put_ivarint, put_uvarint};
 
-use super::super::mutation::{mutations, of_path};
-use super::{chunks, index, tombstones};
+use super::{Folder, chunks, index, tombstones};
+use crate::error::Error;
+use crate::import::intake::{Intake, Pass};
+use crate::import::mutation::mutations;
+use crate::import::tally::{Place, Position, Seen, Signal, Tally};
+use crate::transfer::Range;
 
 /// Samples of each series, at the times from 0 ms on, in two chunks.
 const SAMPLES: u64 = 10;
 const SERIES: u64 = 30;
 const FILES: [&str; 3] = ["index", "chunks/000001", "tombstones"];
+
+impl Folder for &Path {
+    fn open(&self, name: &str) -> Result<std::io::Result<File>, Error> {
+        Ok(File::open(self.join(name)))
+    }
+}
+
+fn of_path(dir: &Path) -> Result<(Seen, Tally), Error> {
+    let position = Position::new(Range { start_ms: i64::MIN, end_ms: i64::MAX });
+    let mut intake = Intake::of_system(Pass::Check, "", Signal::Metrics, position);
+    intake.begin_block(String::new(), serde_json::Value::Null, [0.0, 1.0], true);
+    super::read(&dir, |_| {}, Place::default(), &mut intake)?;
+    Ok((intake.end()?, intake.finish()?))
+}
 
 fn header((magic, version): (u32, u8)) -> Vec<u8> {
     [&magic.to_be_bytes()[..], &[version]].concat()
@@ -83,7 +102,7 @@ fn more_symbols_and_tombstones_than_memory_keeps_are_read() {
     write(dir.path(), 1_100_000, |_| {});
     let (seen, tally) = of_path(dir.path()).unwrap();
     assert_eq!((seen.facts, tally.deleted, tally.missing.len()), (SERIES * (SAMPLES - 2), SERIES * 2, 0));
-    let file = std::fs::File::open(dir.path().join("index")).unwrap();
+    let file = File::open(dir.path().join("index")).unwrap();
     let (mut index, mut series) = (index::Index::open(file, 0).unwrap(), index::Series::default());
     for number in 0..SERIES {
         assert!(matches!(index.next(&mut series), index::Next::Series));

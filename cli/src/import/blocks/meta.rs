@@ -1,28 +1,35 @@
 //! A block's `meta.json`, with the fields that Thanos, Cortex and Mimir add.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::Value as Json;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::transfer::Range;
+use crate::transfer::remote_write::Pairs;
 
+/// Longest `meta.json` that is read. It lists the blocks that were merged.
+pub(super) const META_BYTES_MAX: u64 = 16 << 20;
 /// Label of Mimir's split compactor, with a value such as `1_of_4`.
 const SHARD: &str = "__compactor_shard_id__";
 /// Labels with which Mimir and Cortex manage blocks. Their queries do not show them.
 const INTERNAL: [&str; 5] = [SHARD, "__org_id__", "__ingester_id__", "__shard_id__", "__out_of_order__"];
+
+/// External labels, by name.
+pub(super) type Labels = Vec<(String, String)>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Block {
     pub(super) id: String,
     pub(super) times: Range,
     pub(super) samples: u64,
-    /// External labels, by name.
-    pub(super) labels: Vec<(String, String)>,
+    pub(super) labels: Labels,
     pub(super) shard: Shard,
     /// Sorted hashes of the ids of the original blocks whose samples it has. There is at least one.
     pub(super) sources: Vec<u64>,
     pub(super) is_downsampled: bool,
+    /// Whether Thanos, Cortex or Mimir has put it into a bucket.
+    pub(super) is_uploaded: bool,
     /// Whether it belongs to the blocks that make the counts by day. No two of those share a sample.
     pub(super) is_counted: bool,
 }
@@ -44,8 +51,7 @@ struct Meta {
     stats: Json,
     #[serde(default)]
     compaction: Compaction,
-    #[serde(default)]
-    thanos: Thanos,
+    thanos: Option<Thanos>,
 }
 
 #[derive(Default, Deserialize)]
@@ -68,11 +74,13 @@ impl Block {
         if meta.max_time <= meta.min_time {
             return Err("maxTime is not after minTime".to_owned());
         }
-        let shard = meta.thanos.shard().ok_or("the compactor's shard has an unknown form")?;
+        let is_uploaded = meta.thanos.is_some();
+        let thanos = meta.thanos.unwrap_or_default();
+        let shard = thanos.shard().ok_or("the compactor's shard has an unknown form")?;
         let sources = meta.compaction.sources.filter(|ids| !ids.is_empty()).unwrap_or_else(|| vec![id.to_owned()]);
         let mut sources: Vec<u64> = sources.iter().map(|id| xxh3_64(id.as_bytes())).collect();
         sources.sort_unstable();
-        let labels = meta.thanos.labels.into_iter().flatten();
+        let labels = thanos.labels.into_iter().flatten();
         Ok(Self {
             id: id.to_owned(),
             times: Range { start_ms: meta.min_time, end_ms: meta.max_time - 1 },
@@ -80,9 +88,28 @@ impl Block {
             labels: labels.filter(|(name, value)| !value.is_empty() && !INTERNAL.contains(&name.as_str())).collect(),
             shard,
             sources,
-            is_downsampled: meta.thanos.downsample["resolution"].as_u64().is_some_and(|step_ms| step_ms > 0),
+            is_downsampled: thanos.downsample["resolution"].as_u64().is_some_and(|step_ms| step_ms > 0),
+            is_uploaded,
             is_counted: false,
         })
+    }
+
+    /// Gives a series the external labels, and adds to `exported` the names that the series had with another value.
+    ///
+    /// Such a value moves to `exported_NAME`, as in a scrape. Thanos hides it, but series that differ only in it must stay apart.
+    pub(super) fn label(&self, series: &mut Pairs, exported: &mut BTreeSet<String>) {
+        for (name, value) in &self.labels {
+            let has = |wanted: &str| series.as_slice().iter().chain(&self.labels).any(|(other, _)| other == wanted);
+            let own = series.as_slice().iter().find(|(other, own)| other == name && own != value && !own.is_empty());
+            if let Some((mut free, own)) = own.cloned() {
+                while has(&free) {
+                    free.insert_str(0, "exported_");
+                }
+                series.set(&free, &own);
+                exported.insert(name.clone());
+            }
+            series.set(name, value);
+        }
     }
 
     /// Memory that it holds.
@@ -122,6 +149,22 @@ mod tests {
         for json in [MIMIR, cortex] {
             let block = Block::parse("B", json).unwrap();
             assert_eq!((block.shard, block.labels), (Shard { count: 4, index: 1 }, Vec::new()));
+        }
+    }
+
+    #[test]
+    fn a_stored_label_survives_an_external_one() {
+        let block = Block::parse("B", br#"{"minTime":1,"maxTime":2,"thanos":{"labels":{"c":"eu"}}}"#).unwrap();
+        for (stored, labelled) in [
+            (&[][..], r#"{c="eu"}"#),
+            (&[("c", "eu")], r#"{c="eu"}"#),
+            (&[("c", "db")], r#"{c="eu", exported_c="db"}"#),
+            (&[("c", "db"), ("exported_c", "x")], r#"{c="eu", exported_c="x", exported_exported_c="db"}"#),
+        ] {
+            let mut series = Pairs::default();
+            stored.iter().for_each(|(name, value)| series.push(name, value));
+            block.label(&mut series, &mut BTreeSet::new());
+            assert_eq!(series.to_string(), labelled);
         }
     }
 

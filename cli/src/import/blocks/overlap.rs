@@ -77,6 +77,7 @@ mod tests {
             shard: Shard { count, index },
             sources: (first..=last).collect(),
             is_downsampled: false,
+            is_uploaded: true,
             is_counted: false,
         }
     }

@@ -1,85 +1,65 @@
-//! Reads of a bucket, retried through an outage.
-use std::io::{self, Read};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+//! The place that blocks come from: a bucket, or folders on a disk.
+use std::cell::Cell;
+use std::fs::File;
+use std::io;
 
-use trine_bucket::Bucket;
-
-use super::access::worded;
 use crate::error::Error;
-use crate::out;
+use crate::import::block::Folder;
 
-/// Time for which a read is retried.
-const RETRY: Duration = Duration::from_secs(300);
-const WAIT: Duration = Duration::from_secs(2);
+/// The inner error of a read says that this file is absent or refused. The outer one ends the import.
+pub(in crate::import) trait Store: Sync {
+    /// Name of the kind, as in `the bucket`.
+    fn noun(&self) -> &'static str;
 
-pub(super) struct Store {
-    bucket: Bucket,
-    /// A store that has never answered most likely has another address.
-    has_answered: AtomicBool,
+    /// The place as messages show it.
+    fn name(&self) -> String;
+
+    /// Text that changes with the choice of data, so that an old position is not used for other blocks.
+    fn identity(&self) -> String;
+
+    /// Whether [`Self::ids`] finds the blocks that a compactor makes during the import.
+    fn is_live(&self) -> bool;
+
+    /// Lists the blocks, in the order in which they were made.
+    fn ids(&self) -> Result<Vec<String>, Error>;
+
+    /// The block's folder as messages show it.
+    fn path(&self, id: &str) -> String;
+
+    /// Reads the first `bytes_max` bytes of a block's file.
+    fn read(&self, id: &str, name: &str, bytes_max: u64) -> Result<io::Result<Vec<u8>>, Error>;
+
+    fn open(&self, id: &str, name: &str) -> Result<io::Result<File>, Error>;
 }
 
-impl Store {
-    pub(super) fn new(bucket: Bucket) -> Self {
-        Self { bucket, has_answered: AtomicBool::new(false) }
+/// One block of a store.
+pub(super) struct Stored<'a> {
+    store: &'a dyn Store,
+    id: &'a str,
+    is_gone: Cell<bool>,
+}
+
+impl<'a> Stored<'a> {
+    pub(super) fn new(store: &'a dyn Store, id: &'a str) -> Self {
+        Self { store, id, is_gone: false.into() }
     }
 
-    pub(super) fn url(&self) -> String {
-        self.bucket.client().home().to_string()
+    /// Whether the reading has ended because the old system has deleted the block.
+    pub(super) fn is_gone(&self) -> bool {
+        self.is_gone.get()
     }
+}
 
-    /// The settings that choose the data.
-    pub(super) fn identity(&self) -> [&str; 3] {
-        let config = self.bucket.client().config();
-        [&config.url, &config.endpoint, &config.account]
-    }
-
-    /// Lists the folders below the URL, by name.
-    pub(super) fn folders(&self) -> Result<Vec<String>, Error> {
-        let entries = self.retried(|| self.bucket.list(""))?;
-        let entries = entries.map_err(|error| Error::Import(format!("list {}: {}", self.url(), worded(&error))))?;
-        self.has_answered.store(true, Ordering::Relaxed);
-        Ok(entries.into_iter().filter(|entry| entry.modified.is_none()).map(|entry| entry.name).collect())
-    }
-
-    /// Hands an object to `take`, once for each try. The inner error says that this object is absent or refused.
-    pub(super) fn read<T>(
-        &self,
-        key: &str,
-        take: impl Fn(&mut dyn Read) -> io::Result<T>,
-    ) -> Result<io::Result<T>, Error> {
-        let read = self.retried(|| match self.bucket.open(key)?.map(|mut download| take(&mut download)) {
-            Some(Err(error)) => error.downcast::<trine_bucket::Error>().map_or_else(|local| Ok(Some(Err(local))), Err),
-            taken => Ok(taken),
-        })?;
-        let cause = match read {
-            Ok(Some(Ok(taken))) => return Ok(Ok(taken)),
-            Ok(None) => return Ok(Err(io::Error::new(io::ErrorKind::NotFound, "the object does not exist"))),
-            Err(error) if error.may_concern_one_object() => return Ok(Err(io::Error::other(worded(&error)))),
-            Err(error) => worded(&error),
-            Ok(Some(Err(local))) => format!("{local}; set TMPDIR to a directory with room for the file"),
-        };
-        Err(Error::Import(format!("fetch {}/{key}: {cause}; run the command again to continue the import", self.url())))
-    }
-
-    fn retried<T>(
-        &self,
-        call: impl Fn() -> Result<T, trine_bucket::Error>,
-    ) -> Result<Result<T, trine_bucket::Error>, Error> {
-        let mut failed_at: Option<Instant> = None;
-        loop {
-            let may_wait = self.has_answered.load(Ordering::Relaxed) && failed_at.is_none_or(|at| at.elapsed() < RETRY);
-            match call() {
-                Err(error) if error.is_transient() && may_wait => {
-                    if failed_at.is_none() {
-                        out::note(format_args!("waiting: {}", worded(&error)))?;
-                        failed_at = Some(Instant::now());
-                    }
-                    std::thread::sleep(WAIT);
-                }
-                result => return Ok(result),
-            }
+impl Folder for Stored<'_> {
+    fn open(&self, name: &str) -> Result<io::Result<File>, Error> {
+        let Self { store, id, .. } = *self;
+        let file = store.open(id, name)?;
+        // A compactor deletes `meta.json` first.
+        if store.is_live() && is_absent(&file) && is_absent(&store.read(id, "meta.json", 0)?) {
+            self.is_gone.set(true);
+            return Err(Error::Import(format!("{id} was deleted meanwhile; any block that replaces it is read later")));
         }
+        Ok(file)
     }
 }
 

@@ -112,11 +112,13 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
     let mut limited = tokio::process::Command::new(installed("prlimit", "util-linux"));
     limited.arg("--data=67108864").arg(binary()).args(import.split(' '));
     limited.current_dir(dir).env("XDG_STATE_HOME", dir.join("state"));
-    assert_eq!(
-        run(limited, 0).await,
-        format!(
-            "imported {samples} samples, 0 exemplars, 0 lines and 0 spans\nleft out: 120 samples that Prometheus has deleted\n"
-        )
+    assert_has(
+        &run(limited, 0).await,
+        &[
+            &format!("imported {samples} samples, 0 exemplars, 0 lines and 0 spans\n"),
+            "left out: 120 samples that Prometheus has deleted\n",
+            "SAMPLES IN THE FOLDER",
+        ],
     );
     for (query, time_ms, series) in [
         ("old[2d]", now_ms, 20 * scale()),
@@ -133,7 +135,7 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
     assert_has(&run(trine(dir, &export), 1).await, &["does not speak remote write 2.0"]);
     assert_has(
         &run(trine(dir, "import prometheus --dry-run"), 0).await,
-        &["they lack the newest hours", "Prometheus block"],
+        &["they lack the newest hours", "blocks to read"],
     );
     let damaged = damage(&dir.join(&snapshot));
     let text = run(trine(dir, &format!("{import} --tenant damaged")), 1).await;
@@ -142,7 +144,7 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
         &text,
         &[&format!("{block}: chunks/000001, byte 8, a chunk of {{__name__=\"old\""), "missing: 1 damaged chunk\n"],
     );
-    let imported: i64 = text.split(' ').nth(1).unwrap().parse().unwrap();
+    let imported: i64 = text.split_once("imported ").unwrap().1.split(' ').next().unwrap().parse().unwrap();
     assert!((samples - 240..samples).contains(&imported), "{text}");
 }
 

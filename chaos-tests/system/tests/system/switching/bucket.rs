@@ -1,4 +1,6 @@
 //! `trine import s3://…` reads blocks of promtool from a real store. Their `meta.json` has the fields of Mimir or Thanos.
+//!
+//! The folder `copy` has the same files as the bucket, and must give the same results.
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::ops::Range;
@@ -50,6 +52,21 @@ impl Move {
                     .unwrap();
             }
         }
+        self.upload_lines(number, text, sources, thanos);
+    }
+
+    /// Uploads a block with a counter for each of some labels. It rises by 1 a minute for an hour, from the `start` on.
+    fn upload_counters(&self, number: u64, counters: &[&str], (start_ms, start): (i64, i64), thanos: Value) {
+        let mut text = String::new();
+        for counter in counters {
+            for minute in 0..60 {
+                writeln!(text, "{counter} {} {}", start + minute, start_ms / 1000 + minute * 60).unwrap();
+            }
+        }
+        self.upload_lines(number, text, &[number], thanos);
+    }
+
+    fn upload_lines(&self, number: u64, text: String, sources: &[u64], thanos: Value) {
         make_blocks(self.node.dir(), text, &id(number));
         let mut made = self.node.dir().join(id(number)).read_dir().unwrap().map(|entry| entry.unwrap().path());
         let dir = made.find(|dir| dir.join("index").exists()).unwrap();
@@ -67,6 +84,9 @@ impl Move {
     }
 
     fn put(&self, number: u64, name: &str, bytes: &[u8]) {
+        let file = self.node.dir().join("copy").join(id(number)).join(name);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, bytes).unwrap();
         block_in_place(|| {
             let mut upload = self.bucket.create(&format!("{}/{name}", id(number))).unwrap();
             upload.write_all(bytes).unwrap();
@@ -75,6 +95,7 @@ impl Move {
     }
 
     fn remove(&self, number: u64, name: &str) {
+        std::fs::remove_file(self.node.dir().join("copy").join(id(number)).join(name)).unwrap();
         block_in_place(|| self.bucket.remove(&format!("{}/{name}", id(number))).unwrap());
     }
 
@@ -95,12 +116,39 @@ impl Move {
         self.import_from(&self.store.config.url, flags)
     }
 
+    fn import_path(&self, path: &str, flags: &str) -> Command {
+        trine(self.node.dir(), format!("import {path} --url {} {flags}", self.node.url).trim_end())
+    }
+
+    /// The imports of the bucket and of its copy, each with its tenant.
+    fn both(&self, flags: &str) -> [(&'static str, Command); 2] {
+        [
+            ("bucket", self.import(&format!("--tenant bucket {flags}"))),
+            ("copy", self.import_path("./copy", &format!("--tenant copy {flags}"))),
+        ]
+    }
+
+    /// Labels and value of each series of an answer.
+    async fn ask(&self, tenant: &str, query: &str, time_ms: i64) -> Vec<(Value, f64)> {
+        let query = [("query", query), ("time", &(time_ms / 1000).to_string())];
+        let answer = self.node.http.get_with("/api/v1/query", &query, &[("x-scope-orgid", tenant)]).await.json();
+        let pair = |it: &Value| (it["metric"].clone(), it["value"][1].as_str().unwrap().parse().unwrap());
+        let mut all: Vec<(Value, f64)> = answer["data"]["result"].as_array().unwrap().iter().map(pair).collect();
+        all.sort_by_key(|(labels, _)| labels.to_string());
+        all
+    }
+
     /// Checks that the node has exactly the first windows of the first pods.
     async fn assert_stored(&self, windows: u64, pods: u64, site: &str) {
         let sample = |minute| json!([self.time_ms(minute) / 1000, minute.to_string()]);
         let values: Value = (0..windows * SAMPLES).map(sample).collect();
-        let series =
-            |pod| json!({"metric": {"__name__": "load", "pod": format!("{pod:02}"), "site": site}, "values": values});
+        let series = |pod: u64| {
+            let mut labels = json!({"__name__": "load", "pod": format!("{pod:02}"), "site": site});
+            if site != "own" {
+                labels["exported_site"] = "own".into();
+            }
+            json!({"metric": labels, "values": values})
+        };
         let answer = self.node.http.json("/api/v1/query", &[("query", "load[5d]")]).await;
         assert_eq!(answer["data"]["result"], (0..pods).map(series).collect::<Value>());
     }
@@ -139,7 +187,8 @@ async fn the_blocks_of_mimir_arrive_once_through_ten_kills() {
         command
     };
     for _ in 0..10 {
-        gate.kill_after(import(), 2).await;
+        // Three requests ask about the cluster, and each write comes after a read of its series.
+        gate.kill_after(import(), 5).await;
     }
     let text = run(import(), 0).await;
     assert_has(
@@ -156,6 +205,9 @@ async fn the_blocks_of_mimir_arrive_once_through_ten_kills() {
     assert_eq!(counts_by_day(&text), [[20 * SAMPLES; 2], [40 * SAMPLES; 2]]);
     it.assert_stored(3, 20, "own").await;
     assert_eq!(temporary.path().read_dir().unwrap().count(), 0);
+    let of_copy = run(it.import_path("copy", "--tenant copy"), 0).await;
+    assert!(of_copy.lines().take(6).eq(text.lines().take(6)), "{of_copy}");
+    assert_eq!(counts_by_day(&of_copy), counts_by_day(&text));
 
     let requests = gate.requests();
     // A write has seven series, and no run repeats one.
@@ -198,6 +250,102 @@ async fn the_blocks_of_thanos_get_their_external_labels() {
         &run(it.import(&format!("--url {}", gate.url)), 1).await,
         &["Trine has fewer samples than the bucket on 1 day"],
     );
+}
+
+fn of_cluster(name: &str, step_ms: u64) -> Value {
+    json!({"labels": {"cluster": name}, "downsample": {"resolution": step_ms}})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_bucket_gives_the_series_of_the_bucket() {
+    let it = Move::new(&[]).await;
+    let orders = "orders_total{job=\"shop\"}";
+    let databases = ["pg_up{cluster=\"db1\"}", "pg_up{cluster=\"db2\"}"];
+    it.upload_counters(1, &[orders, databases[0], databases[1]], (it.start_ms, 0), of_cluster("eu", 0));
+    it.upload_counters(2, &[orders], (it.start_ms + 7_000, 5_000), of_cluster("us", 0));
+    it.upload_counters(3, &[orders], (it.start_ms, 0), of_cluster("marked", 0));
+    it.put(3, "deletion-mark.json", b"{}");
+    it.put(4, "chunks/000001", b"an upload has broken off");
+    let copy = it.node.dir().join("copy");
+    std::fs::create_dir(copy.join("markers")).unwrap();
+    for name in ["bucket-index.json", "markers/3-deletion-mark.json", "README"] {
+        std::fs::write(copy.join(name), "{\"version\": 2}").unwrap();
+    }
+
+    let end_ms = it.start_ms + HOUR_MS - 1_000;
+    for (tenant, import) in it.both("") {
+        let text = run(import, 0).await;
+        assert_has(&text, &["1 block with a deletion mark", "1 block without meta.json", "to exported_cluster"]);
+        assert_eq!(counts_by_day(&text), [[240; 2]]);
+        let increases = it.ask(tenant, "round(sum by (cluster) (increase(orders_total[1h])))", end_ms).await;
+        assert_eq!(increases, [(json!({"cluster": "eu"}), 60.0), (json!({"cluster": "us"}), 60.0)]);
+        let of_database = |name: &str| (json!({"cluster": "eu", "exported_cluster": name}), 60.0);
+        assert_eq!(it.ask(tenant, "count_over_time(pg_up[2h])", end_ms).await, ["db1", "db2"].map(of_database));
+    }
+    for path in [format!("file://{}", copy.display()), "file://copy".to_owned()] {
+        let text = run(it.import_path(&path, "--tenant us --match {cluster=\"us\"}"), 0).await;
+        assert_eq!(counts_by_day(&text), [[60; 2]]);
+    }
+    let mut without_tmp = it.import("--dry-run --temp-dir .");
+    without_tmp.env("TMPDIR", "absent");
+    assert_has(&run(without_tmp, 0).await, &["would import 240 samples"]);
+
+    // Files beside blocks are imported, too, and a block must have the samples that it counts.
+    std::fs::write(copy.join("more.om"), format!("more 1 {}\n# EOF\n", end_ms / 1000)).unwrap();
+    assert_has(&run(it.import_path("copy", ""), 0).await, &["imported 1 sample,", "imported 240 samples"]);
+    assert_has(&run(it.import_path("copy", "--drop-label cluster"), 2).await, &["do not apply to files"]);
+    let mut meta: Value = serde_json::from_slice(&std::fs::read(copy.join(id(2)).join("meta.json")).unwrap()).unwrap();
+    meta["stats"]["numSamples"] = 61.into();
+    it.put(2, "meta.json", meta.to_string().as_bytes());
+    for (_, import) in it.both("") {
+        assert_has(&run(import, 1).await, &["meta.json counts 61 samples, but the chunks have 60"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_that_exists_only_downsampled_is_missing_for_its_labels() {
+    let it = Move::new(&[]).await;
+    let day = |number: i64| (it.start_ms - (5 - number) * 24 * HOUR_MS, 0);
+    let blocks = [
+        ("eu", 0, 0),
+        ("eu", 0, 300_000),
+        ("eu", 2, 0),
+        ("us", 1, 0),
+        ("us", 2, 300_000),
+        ("us", 3, 0),
+        ("us", 4, 3_600_000),
+    ];
+    for (number, (cluster, start, step_ms)) in (1..).zip(blocks) {
+        it.upload_counters(number, &["up"], day(start), of_cluster(cluster, step_ms));
+    }
+    let warning = |number: i64| {
+        let start = jiff::Timestamp::from_millisecond(day(number).0).unwrap();
+        format!("the data of {{cluster=\"us\"}} from {start} to ")
+    };
+    for flags in ["", "--dry-run", "--drop-label cluster"] {
+        for (_, import) in it.both(flags) {
+            let text = run(import, 1).await;
+            assert_has(&text, &[&warning(2), &warning(4), " 240 samples", "2 ranges that exist only downsampled"]);
+        }
+    }
+    run(it.import("--match {cluster=\"eu\"}"), 0).await;
+    run(it.import(&format!("--end {}", day(2).0 / 1000 - 1)), 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn folders_that_would_merge_tenants_or_hide_a_block_are_named() {
+    let it = Move::new(&[]).await;
+    (1..=2).for_each(|number| it.upload(number, (0, 0..1), &[number], json!({})));
+    (3..=4).for_each(|number| it.upload(number, (number, 0..1), &[number], Value::Null));
+    it.remove(4, "meta.json");
+    for (number, folder) in [(1, "mimir/team-a"), (2, "mimir/team-b"), (3, "snapshot"), (4, "snapshot")] {
+        let (dir, block) = (it.node.dir(), id(number));
+        std::fs::create_dir_all(dir.join(folder)).unwrap();
+        std::fs::rename(dir.join("copy").join(&block), dir.join(folder).join(&block)).unwrap();
+    }
+    assert_has(&run(it.import_path("mimir", ""), 1).await, &["mimir/team-a", "mimir/team-b", "its own --tenant"]);
+    run(it.import_path("mimir/team-a", ""), 0).await;
+    assert_has(&run(it.import_path("snapshot", ""), 1).await, &["imported 120 samples", "4/meta.json does not exist"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -257,6 +405,7 @@ async fn damage_and_mistakes_are_named() {
         (it.import_from("more.om", ""), 2, "do not apply to files"),
         (with(&["AWS_SECRET_ACCESS_KEY", "AZURE_STORAGE_KEY"], "hush"), 1, "answered 403"),
         (with(&["TMPDIR"], "absent"), 1, "set TMPDIR"),
+        (it.import("--temp-dir absent"), 1, "in \"absent\": No such file"),
     ] {
         let text = run(command, status).await;
         assert!(text.contains(part) && !text.contains("hush"), "{part}: {text}");
