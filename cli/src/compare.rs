@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! input dashboard sheet             files, and the queries in them
-//! variables template interval       Grafana's variables: their values, their syntax, and those of time
+//! variables template interval       Grafana's variables: their values and menus, their syntax, and those of time
 //! question side answer              a request; a system that is asked; its answer in a form that can be compared
-//! difference purpose judge          the first difference; documented causes; the verdict
+//! difference cause purpose          the first difference; its cause and flag; differences that are documented
+//! judge                             the verdict, for which the data of each selector is compared, too
 //! report                            table, JSON and HTML
 //! ```
 mod answer;
+mod cause;
 mod dashboard;
 mod difference;
 mod input;
@@ -56,7 +58,7 @@ const EXAMPLES: &str = "Examples:
   trine compare --old-loki http://loki:3100 --dashboards ./dashboards \\
     --var namespace=shop --html report.html
 
-The exit status is 1 if answers differ, a file or an answer cannot be read, or no query finds data.";
+The exit status is 1 if answers, the values of variables or the data of selectors differ, a file or an answer cannot be read, or no query finds data.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -72,7 +74,7 @@ pub struct CompareFlags {
     /// Files with one query a line.
     #[arg(long, value_name = "FILE", num_args = 1.., group = "inputs")]
     queries: Vec<PathBuf>,
-    /// Value of a variable. Repeatable.
+    /// Value of a variable, whose other values are then not compared. Repeatable.
     #[arg(long = "var", value_name = "NAME=VALUE", value_parser = assignment)]
     variables: Vec<(String, String)>,
     /// Start of the range [default: an hour before its end].
@@ -151,11 +153,19 @@ async fn compare(flags: &CompareFlags, input: Input, sides: &Sides, timing: Timi
     let bar = Bar::new("comparing", Done::default());
     let targets_count: usize = input.sheets.iter().map(|sheet| sheet.targets.len()).sum();
     let mut report = Report::new(timing.range, flags.tolerance, flags.ignored_labels.clone(), input.problems);
-    let mut judge = Judge::new(sides, flags.tolerance, &flags.ignored_labels);
+    let external_labels = sides.external_labels(timing.range).await;
+    let mut judge = Judge::new(sides, flags.tolerance, &flags.ignored_labels, &external_labels);
     let mut done = 0;
     for Sheet { file, title, variables, targets } in input.sheets {
-        let values = variables::resolve(&variables, &flags.variables, sides, timing).await;
+        let (values, menus) = variables::resolve(&variables, &flags.variables, sides, timing).await;
         let mut queries = Vec::new();
+        let mut equal_variables = Vec::new();
+        for menu in menus {
+            match menu.compare(&mut judge, timing).await {
+                Some(entry) => queries.push(entry),
+                None => equal_variables.push(menu.name),
+            }
+        }
         for target in &targets {
             for values in values.repeated(&target.repeats) {
                 queries.push(entry(target, &values, timing, &mut judge).await);
@@ -163,16 +173,16 @@ async fn compare(flags: &CompareFlags, input: Input, sides: &Sides, timing: Timi
             done += 1;
             bar.show(Done { share: done as f64 / targets_count as f64, facts: done }, "queries");
         }
-        report.add(Source { file, title, variables: values.shown(), queries });
+        report.add(Source { file, title, variables: values.shown(), equal_variables, queries });
     }
-    report.systems = sides.systems().await;
+    report.finish(sides.systems().await);
     report
 }
 
 async fn entry(target: &Target, values: &Values, timing: Timing, judge: &mut Judge<'_>) -> Entry {
     let name = values.fill_plain(&target.name);
     match target.question(values, timing) {
-        Ok(question) => Entry::asked(name, &question, judge.outcome(&question).await),
+        Ok(question) => Entry::asked(name, &question, judge.outcome(&question, target.is_alert).await),
         Err(skip) => Entry::unasked(name, &target.text, Rc::new(Outcome::from(skip))),
     }
 }

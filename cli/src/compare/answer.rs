@@ -22,6 +22,8 @@ pub(super) struct Answer {
     pub(super) series: Vec<Series>,
     /// The newest one is first.
     pub(super) rows: Vec<Row>,
+    /// The labels of the streams that have the lines.
+    pub(super) streams: Vec<Labels>,
     /// Whether the limit of lines or traces was reached.
     pub(super) is_full: bool,
 }
@@ -80,6 +82,11 @@ impl Answer {
 
     pub(super) fn points(&self) -> impl Iterator<Item = Point> {
         self.series.iter().flat_map(|series| &series.points).copied()
+    }
+
+    /// The labels of each series and stream.
+    pub(super) fn label_sets(&self) -> impl Iterator<Item = &Labels> {
+        self.series.iter().map(|series| &*series.labels).chain(&self.streams)
     }
 
     /// Drops labels of series by name and value, and sorts the series. Those with equal labels stay apart.

@@ -179,6 +179,8 @@ impl<'j> Dashboard<'j> {
             "loki" => Datasource::Known(Language::Logs),
             "tempo" => Datasource::Known(Language::Traces),
             "__expr__" => Datasource::Unfit("Grafana evaluates this expression itself".into()),
+            // The plugin for VictoriaMetrics has had two ids.
+            "victoriametrics-metrics-datasource" | "victoriametrics-datasource" => Datasource::Known(Language::Metrics),
             plugin if plugin.contains("prometheus") => Datasource::Known(Language::Metrics),
             plugin => Datasource::Unfit(format!("the data source has the type {plugin}")),
         }

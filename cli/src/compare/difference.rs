@@ -11,7 +11,7 @@ const CHARS_MAX: usize = 4_000;
 /// Points of each side that a plot keeps.
 const PLOTTED_MAX: usize = 300;
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Difference {
     /// The extent, such as "2 of 14 series differ".
     pub(super) extent: String,
@@ -26,7 +26,7 @@ pub(super) struct Difference {
 }
 
 /// The points around the first difference.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Plot {
     pub(super) old: Vec<Point>,
     pub(super) trine: Vec<Point>,
@@ -60,14 +60,33 @@ fn points(series: Option<&Series>) -> &[Point] {
     series.map_or(&[], |series| &series.points)
 }
 
+/// The points in which two series differ. A side has `None` if it lacks the point.
+fn differing([old, trine]: [Option<&Series>; 2], tolerance: f64) -> impl Iterator<Item = [Option<&Point>; 2]> {
+    let both = pairs(points(old), points(trine), |a, b| a.0.cmp(&b.0));
+    both.filter(move |[a, b]| a.zip(*b).is_none_or(|(a, b)| !is_close(a.1, b.1, tolerance)))
+}
+
+/// The [`differing`] points of all series.
+pub(super) fn differing_points<'a>(
+    old: &'a Answer,
+    trine: &'a Answer,
+    tolerance: f64,
+) -> impl Iterator<Item = [Option<&'a Point>; 2]> {
+    pairs(&old.series, &trine.series, |a, b| a.key().cmp(&b.key())).flat_map(move |series| differing(series, tolerance))
+}
+
+/// Divides two answers into pairs that have one series, or none.
+pub(super) fn by_series(old: &Answer, trine: &Answer) -> Vec<[Answer; 2]> {
+    let alone = |series: Option<&Series>| Answer { series: Vec::from_iter(series.cloned()), ..Answer::default() };
+    pairs(&old.series, &trine.series, |a, b| a.key().cmp(&b.key())).map(|series| series.map(alone)).collect()
+}
+
 fn in_series(old: &[Series], trine: &[Series], tolerance: f64) -> Option<Difference> {
     let all = || pairs(old, trine, |a, b| a.key().cmp(&b.key()));
-    let differs = |[a, b]: &[Option<&Point>; 2]| a.zip(*b).is_none_or(|(a, b)| !is_close(a.1, b.1, tolerance));
-    let mut differing =
-        all().filter_map(|[a, b]| Some(([a, b], pairs(points(a), points(b), |a, b| a.0.cmp(&b.0)).find(differs)?)));
-    let (series, values) = differing.next()?;
+    let mut unequal = all().filter_map(|series| Some((series, differing(series, tolerance).next()?)));
+    let (series, values) = unequal.next()?;
     let time_ms = values[0].or(values[1])?.0;
-    let count = 1 + differing.count();
+    let count = 1 + unequal.count();
     let mut extent = format!("{count} of {} series {}", all().count(), if count == 1 { "differs" } else { "differ" });
     for (side, name) in ["the old system", "Trine"].into_iter().enumerate() {
         let count = all().filter(|pair| pair[1 - side].is_none()).count();

@@ -152,6 +152,7 @@ fn rule_targets(language: group::Language, group: &Group) -> impl Iterator<Item 
     group.rules.iter().map(move |rule| Target {
         name: format!("{} / {}", group.name, rule.name()),
         text: rule.expr.clone(),
+        is_alert: matches!(rule.kind, group::Kind::Alert(_)),
         // A rule for Loki without a pipe is also right in PromQL.
         datasource: if language == group::Language::LogQl {
             Datasource::Known(Language::Logs)

@@ -12,6 +12,7 @@ use trine_query::{logql, traceql};
 use trine_store::index::MatchOp;
 
 use super::answer::{Answer, Point};
+use super::cause::Cause;
 use super::difference::{first, is_close, unmatched};
 use super::question::{Kind, Language, Question};
 use super::side::Pair;
@@ -88,10 +89,12 @@ impl Case<'_> {
         }
     }
 
-    /// A [`hint`], which may also depend on the old system's release.
-    pub(super) async fn hint(&self) -> Option<String> {
+    /// A [`hint`], which may also depend on the old system's release. Extrapolation changes numbers, and never loses a point.
+    pub(super) async fn hint(&self, cause: &Cause) -> Option<String> {
         let minor = |version: &str| version.strip_prefix("2.")?.split('.').next()?.parse::<u32>().ok();
-        let extrapolates = self.question.language == Language::Metrics && has(self.question, &["rate(", "increase("]);
+        let extrapolates = matches!(cause, Cause::Numbers { .. })
+            && self.question.language == Language::Metrics
+            && has(self.question, &["rate(", "increase("]);
         // Mimir's releases of that major version have lower numbers.
         if extrapolates && matches!(self.pair.old.version(Language::Metrics).await.and_then(minor), Some(20..=50)) {
             return Some(

@@ -1,4 +1,7 @@
 //! A query with its times, and the request that both systems get for it.
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
 use serde::Serialize;
 use trine_query::{logql, promql, traceql};
 
@@ -8,6 +11,10 @@ use crate::transfer::Range;
 pub(super) const PAGE: usize = 1_000;
 /// Spans that a search lists for each set of spans.
 const SPANS_LISTED: usize = 20;
+
+/// A matcher that demands that its label is absent.
+static ABSENCE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"([{,]\s*(\w+))\s*=~?\s*(?:""|'')"#).expect("the pattern is valid"));
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) enum Language {
@@ -103,6 +110,17 @@ impl Question {
 
     pub(super) fn with_text(&self, text: String) -> Self {
         Self { text, ..*self }
+    }
+
+    /// Lets a matcher such as `cluster=""` take any value of these labels.
+    ///
+    /// A variable for a label that only Trine has is empty in the old system, and its panels would find nothing in Trine.
+    pub(super) fn ignoring(&self, labels: &[String]) -> Self {
+        let widen = |found: &Captures<'_>| {
+            let is_ignored = self.language != Language::Traces && labels.iter().any(|label| *label == found[2]);
+            if is_ignored { format!("{}=~\".*\"", &found[1]) } else { found[0].to_owned() }
+        };
+        self.with_text(ABSENCE.replace_all(&self.text, widen).into_owned())
     }
 
     /// The path below [`Language::api`], and the parameters.

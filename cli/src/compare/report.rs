@@ -1,17 +1,20 @@
 //! The result of a comparison. `docs/formats/compare-report.md` describes its JSON.
+mod causes;
 mod html;
 mod plot;
 mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use serde::{Serialize, Serializer};
 use trine_protocol::text::plural::counted;
 
+use self::causes::Group;
 pub(super) use self::html::Html;
+use super::cause::Cause;
 use super::difference::{Difference, clipped};
 use super::question::{Kind, Language, Question, Skip};
 use crate::transfer::{Range, time_text};
@@ -26,11 +29,13 @@ pub(super) struct Report {
     end: String,
     tolerance: f64,
     ignored_labels: Vec<String>,
-    pub(super) systems: Vec<System>,
+    systems: Vec<System>,
     counts: BTreeMap<Verdict, usize>,
     /// Skipped queries for which a system has failed.
     failed: usize,
     problems: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    causes: Vec<Group>,
     sources: Vec<Source>,
 }
 
@@ -47,6 +52,9 @@ pub(super) struct Source {
     pub(super) file: String,
     pub(super) title: String,
     pub(super) variables: BTreeMap<String, String>,
+    /// Names of the variables for which both systems offer the same values. Each other one is among the queries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) equal_variables: Vec<String>,
     pub(super) queries: Vec<Entry>,
 }
 
@@ -66,6 +74,11 @@ pub(super) struct Outcome {
     pub(super) failed: bool,
     pub(super) note: Option<String>,
     pub(super) difference: Option<Difference>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) causes: BTreeSet<Cause>,
+    /// Whether stored data was compared, in the answers or behind them.
+    #[serde(skip)]
+    pub(super) has_data: bool,
     pub(super) old_ms: Option<f64>,
     pub(super) trine_ms: Option<f64>,
 }
@@ -93,6 +106,7 @@ impl Report {
             counts: Verdict::ALL.map(|verdict| (verdict, 0)).into(),
             failed: 0,
             problems,
+            causes: Vec::new(),
             sources: Vec::new(),
         }
     }
@@ -101,6 +115,12 @@ impl Report {
         self.counts.iter_mut().for_each(|(verdict, count)| *count += source.count(*verdict));
         self.failed += source.queries.iter().filter(|entry| entry.outcome.failed).count();
         self.sources.push(source);
+    }
+
+    /// Draws the conclusions from all sources.
+    pub(super) fn finish(&mut self, systems: Vec<System>) {
+        self.systems = systems;
+        self.causes = causes::grouped(self.entries().map(|(_, entry)| entry));
         self.passed = self.objection().is_none();
     }
 
@@ -116,7 +136,7 @@ impl Report {
         if !reasons.is_empty() {
             return Some(reasons.join(", "));
         }
-        let has_data = self.counts[&Verdict::Equal] + self.counts[&Verdict::DifferentOnPurpose] > 0;
+        let has_data = self.entries().any(|(_, entry)| entry.outcome.has_data);
         (!has_data).then(|| "no query found data; check the tenants, the range and the variables".to_owned())
     }
 
@@ -158,7 +178,16 @@ impl Entry {
 
 impl Outcome {
     pub(super) fn new(verdict: Verdict, note: Option<String>) -> Self {
-        Self { verdict, failed: false, note, difference: None, old_ms: None, trine_ms: None }
+        Self {
+            verdict,
+            failed: false,
+            note,
+            difference: None,
+            causes: BTreeSet::new(),
+            has_data: false,
+            old_ms: None,
+            trine_ms: None,
+        }
     }
 }
 

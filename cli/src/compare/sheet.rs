@@ -29,6 +29,7 @@ pub(super) struct Target {
     pub(super) text: String,
     pub(super) datasource: Datasource,
     pub(super) is_instant: bool,
+    pub(super) is_alert: bool,
     /// Variables by which the panel or its row is repeated.
     pub(super) repeats: Vec<String>,
     /// The panel's "Max data points".

@@ -6,12 +6,13 @@ use serde_json::Value as Json;
 use tokio::sync::OnceCell;
 
 use super::answer::{self, Answer, Flaw};
+use super::cause::Cause;
 use super::question::{Language, Parameters, Question, Skip};
 use super::report::System;
 use crate::client::remote::Remote;
 use crate::client::url::segment;
 use crate::client::{Answer as Reply, Failure};
-use crate::transfer::Range;
+use crate::transfer::{Range, remote_read};
 
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// Longer parameters go into a form, because proxies refuse long URLs.
@@ -28,6 +29,21 @@ impl Sides {
     pub(super) fn old(&self, language: Language) -> Result<&Side, Skip> {
         let found = self.old.iter().find(|(other, _)| *other == language).map(|(_, side)| side);
         found.ok_or_else(|| Skip::Unfit(format!("{} needs {}", language.name(), language.flag())))
+    }
+
+    /// The external labels of the old Prometheus that Trine has stored. Prometheus sends them, but does not show them in queries.
+    ///
+    /// They only explain differences, so a system that hides its configuration has none.
+    pub(super) async fn external_labels(&self, range: Range) -> Vec<String> {
+        let mut stored = Vec::new();
+        let Ok(old) = self.old(Language::Metrics) else { return stored };
+        let reply = old.fetch("/api/v1/status/config", &Vec::new(), false).await;
+        let config: Json = reply.and_then(|reply| reply.json()).unwrap_or_default();
+        for (name, value) in remote_read::external_labels(config["data"]["yaml"].as_str().unwrap_or_default()) {
+            let values = self.trine.labels(Language::Metrics, Some(&name), "", range).await;
+            stored.extend(values.is_ok_and(|values| values.contains(&value)).then_some(name));
+        }
+        stored
     }
 
     pub(super) async fn systems(&self) -> Vec<System> {
@@ -47,6 +63,8 @@ pub(super) struct Pair<'a> {
     pub(super) old: &'a Side,
     pub(super) trine: &'a Side,
     pub(super) ignored_labels: &'a [String],
+    /// See [`Sides::external_labels`].
+    pub(super) external_labels: &'a [String],
     pub(super) tolerance: f64,
 }
 
@@ -67,6 +85,13 @@ impl Pair<'_> {
             answer::trim_pages(old, trine);
         }
         both
+    }
+
+    /// The external labels whose absence the query demands, so that it finds no forwarded series in Trine.
+    pub(super) fn demanded_labels(&self, question: &Question) -> Vec<Cause> {
+        let asked = question.ignoring(self.ignored_labels);
+        let names = self.external_labels.iter().filter(|name| asked.ignoring(std::slice::from_ref(*name)) != asked);
+        names.map(|name| Cause::AddedLabel { name: name.clone(), is_external: true }).collect()
     }
 }
 

@@ -1,51 +1,65 @@
 //! Selects values for a dashboard's variables, as Grafana does when it opens the dashboard on the old system.
+mod filter;
+mod lookaround;
+mod lookup;
+mod menu;
+
 use std::collections::BTreeSet;
 
-use regex::Regex;
-
-use super::answer::{self, Answer, Series};
+use self::filter::Filter;
+use self::lookup::Lookup;
+use self::menu::Menu;
 use super::interval::{self, Timing};
-use super::question::{Language, Question, Skip};
+use super::question::{Language, Skip};
 use super::sheet::{Datasource, Options, Variable};
-use super::side::{Side, Sides};
+use super::side::Sides;
 use super::template::{self, Value, Values};
-use crate::client::Failure;
-use crate::transfer::Range;
 
 /// Grafana's value for the selection "All".
 const ALL: &str = "$__all";
 
-/// `given` has the values of `--var`, which outrank all others.
+/// Returns the selections, and the menus that the old system fills. `given` has the values of `--var`, which outrank all others.
 pub(super) async fn resolve(
     variables: &[Variable],
     given: &[(String, String)],
     sides: &Sides,
     timing: Timing,
-) -> Values {
+) -> (Values, Vec<Menu>) {
+    let given_for =
+        |name: &str| given.iter().filter(|pair| pair.0 == name).map(|pair| pair.1.clone()).collect::<Vec<_>>();
     let mut values = Values::default();
     for (name, _) in given {
-        let selected: Vec<_> = given.iter().filter(|pair| pair.0 == *name).map(|pair| pair.1.clone()).collect();
+        let selected = given_for(name);
         let variable = variables.iter().find(|variable| variable.name == *name);
         let value = variable.map(unselected).unwrap_or_default();
         values.set(name, Ok(Value { is_multi: value.is_multi || selected.len() > 1, selected, ..value }));
     }
-    let mut pending: Vec<_> =
-        variables.iter().filter(|variable| given.iter().all(|pair| pair.0 != variable.name)).collect();
+    let mut menus = Vec::new();
+    let mut pending: Vec<_> = variables.iter().collect();
     let mut open: BTreeSet<_> = pending.iter().map(|variable| variable.name.as_str()).collect();
     while !pending.is_empty() {
         // A variable may use one that the dashboard lists after it.
         let ready = pending.iter().position(|variable| needs(variable).all(|name| !open.contains(name)));
         let variable = pending.remove(ready.unwrap_or(0));
         open.remove(variable.name.as_str());
+        let mut menu = None;
+        let options = options(variable, &values, sides, timing, &mut menu).await;
+        let given = given_for(&variable.name);
+        if !given.is_empty() {
+            // `--var` is also the remedy for a menu that the old system cannot fill.
+            menus.extend(menu.filter(|_| options.is_ok()).map(|menu| Menu { given, ..menu }));
+            continue;
+        }
+        menus.extend(menu);
         let advice = |reason| format!("{reason}, so ${0} has no value; use --var {0}=VALUE", variable.name);
-        let value = match options(variable, &values, sides, timing).await {
+        let value = match options {
             Ok(options) => Ok(select(variable, options)),
             Err(Skip::Unfit(reason)) => saved(variable).ok_or_else(|| Skip::Unfit(advice(reason))),
             Err(failed) => Err(failed),
         };
         values.set(&variable.name, value);
     }
-    values
+    (values, menus)
 }
 
 fn needs(variable: &Variable) -> impl Iterator<Item = &str> {
@@ -79,7 +93,14 @@ fn saved(variable: &Variable) -> Option<Value> {
     Some(select(variable, options)).filter(|value| value.all.is_some() || !value.selected.is_empty())
 }
 
-async fn options(variable: &Variable, values: &Values, sides: &Sides, timing: Timing) -> Result<Vec<String>, Skip> {
+/// Sets `menu` to the request whose answer counts, unless the old systems refuse it.
+async fn options(
+    variable: &Variable,
+    values: &Values,
+    sides: &Sides,
+    timing: Timing,
+    menu: &mut Option<Menu>,
+) -> Result<Vec<String>, Skip> {
     let query = match &variable.options {
         Options::Saved => return Ok(variable.saved.clone()),
         Options::Listed(options) => return Ok(options.iter().map(|option| values.fill_plain(option)).collect()),
@@ -93,63 +114,29 @@ async fn options(variable: &Variable, values: &Values, sides: &Sides, timing: Ti
     };
     // Without a type of data source, the first system that has values is the right one.
     let mut found = sides.old(languages[0]).map(|_| Vec::new());
-    let mut has_answer = false;
     for (language, side) in sides.old.iter().filter(|(language, _)| languages.contains(language)) {
-        let query = values.fill(query, *language, &timing.intervals())?;
-        match look_up(side, *language, query.trim(), timing.range).await {
-            Ok(options) if options.is_empty() => has_answer = true,
-            Ok(options) => return filtered(options, &values.fill_regex(&variable.regex)?, variable.is_descending),
+        let query = values.fill(query, *language, &timing.intervals())?.trim().to_owned();
+        let regex = values.fill_regex(&variable.regex)?;
+        let answer = Lookup::new(*language, &query, timing.range).ask(side, *language, timing.range).await;
+        let asked = Menu { name: variable.name.clone(), language: *language, query, regex, given: Vec::new() };
+        match answer {
+            Ok(options) if options.is_empty() => *menu = menu.take().or(Some(asked)),
+            Ok(options) => return filtered(options, &menu.insert(asked).regex, variable.is_descending),
             Err(failure) if failure.is_about_query() => found = Err(Skip::Unfit(failure.to_string())),
-            Err(failure) => return Err(Skip::Failed(failure.to_string())),
+            Err(failure) => {
+                *menu = Some(asked);
+                return Err(Skip::Failed(failure.to_string()));
+            }
         }
     }
-    if has_answer { Ok(Vec::new()) } else { found }
+    if menu.is_some() { Ok(Vec::new()) } else { found }
 }
 
-/// Runs one of Grafana's functions for variables. Any other text is a selector of series.
-async fn look_up(side: &Side, language: Language, query: &str, range: Range) -> Result<Vec<String>, Failure> {
-    let call = query.strip_suffix(')').and_then(|call| call.split_once('(')).unwrap_or_default();
-    match (call.0.trim(), call.1.trim()) {
-        ("label_names", selector) => side.labels(language, None, selector, range).await,
-        ("label_values", arguments) => {
-            let (selector, label) = arguments.rsplit_once(',').unwrap_or(("", arguments));
-            side.labels(language, Some(label.trim().trim_matches('"')), selector.trim(), range).await
-        }
-        ("metrics", pattern) => {
-            let selector = format!("{{__name__!=\"\", __name__=~{:?}}}", format!(".*(?:{pattern}).*"));
-            side.labels(language, Some("__name__"), &selector, range).await
-        }
-        (function, inner) => {
-            let has_values = function == "query_result";
-            let question = Question::new(language, if has_values { inner } else { query }.to_owned(), range, None);
-            let reply = side.ask(&question).await?;
-            let Answer { series, .. } =
-                answer::read(&reply.body, &question, &[]).map_err(|flaw| side.failure(&flaw))?;
-            let option = |series: &Series| match series.points.first().filter(|_| has_values) {
-                Some((time_ms, value)) => format!("{} {value} {time_ms}", series.name(",")),
-                None => series.name(","),
-            };
-            Ok(series.iter().map(option).collect())
-        }
-    }
-}
-
-/// Sorts the options that match `/pattern/flags`. A group of the pattern selects a part of the option.
-fn filtered(options: Vec<String>, written: &str, is_descending: bool) -> Result<Vec<String>, Skip> {
-    let pattern = match written.strip_prefix('/').and_then(|rest| rest.rsplit_once('/')) {
-        Some((pattern, flags)) if flags.contains('i') => format!("(?i){pattern}"),
-        Some((pattern, _)) => pattern.to_owned(),
-        None if written.is_empty() => String::new(),
-        None => format!("^{written}$"),
-    };
-    let regex = Regex::new(&trine_query::go::regex::portable(&pattern))
-        .map_err(|_| Skip::Unfit(format!("the filter {written} is not in RE2's syntax")))?;
-    let part = |option: &String| {
-        let found = regex.captures_iter(option).find_map(|found| found.name("value"));
-        let first = regex.captures(option)?.get(1);
-        Some(found.or(first).map_or(option.as_str(), |part| part.as_str()).to_owned())
-    };
-    let sorted = options.iter().filter_map(part).collect::<BTreeSet<_>>().into_iter();
+/// Sorts the values that the filter keeps.
+fn filtered(options: Vec<String>, regex: &str, is_descending: bool) -> Result<Vec<String>, Skip> {
+    let filter = Filter::new(regex)?;
+    let parts: Result<BTreeSet<_>, _> = options.iter().filter_map(|option| filter.part(option).transpose()).collect();
+    let sorted = parts?.into_iter().map(str::to_owned);
     Ok(if is_descending { sorted.rev().collect() } else { sorted.collect() })
 }
 
@@ -168,12 +155,14 @@ mod tests {
             ("a.*", "a:1 a:2"),
             ("/B/i", "ba:3"),
             ("/(.+):/", "a ba"),
+            ("/^(?!a:).*/", "ba:3"),
+            ("(?!b)(.+):1", "a"),
             (r"/(?<text>[ab]+)|(?<value>\d)/g", "1 2 3"),
         ] {
             assert_eq!(filtered(list("ba:3 a:2 a:1"), regex, false), Ok(list(kept)), "{regex}");
         }
         assert_eq!(filtered(list("a b"), "", true), Ok(list("b a")));
-        assert!(filtered(list("a"), "/^(?!a)/", false).is_err());
+        assert!(filtered(list("a"), r"/(a)\1/", false).is_err());
     }
 
     #[test]

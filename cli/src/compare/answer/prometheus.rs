@@ -90,6 +90,7 @@ pub(super) fn read(body: &[u8], end_ms: i64, ignored_labels: &[String]) -> Resul
                 for (time, text) in values {
                     answer.rows.push(Row { time_ns: time_ns(&time)?, subject: subject.clone(), text });
                 }
+                answer.streams.push(stream);
             }
             answer.is_full = answer.rows.len() >= PAGE;
         }

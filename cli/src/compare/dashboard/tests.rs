@@ -32,7 +32,7 @@ fn sheets(text: &str) -> Vec<Sheet> {
 
 fn requests(sheet: &Sheet, sides: &Sides) -> Vec<String> {
     let timing = Timing { range: Range { start_ms: 0, end_ms: 3_600_000 }, scrape_ms: 15_000 };
-    let values = resolve(&sheet.variables, &[], sides, timing).now_or_never().unwrap();
+    let (values, _) = resolve(&sheet.variables, &[], sides, timing).now_or_never().unwrap();
     let mut lines = Vec::new();
     for target in &sheet.targets {
         for values in values.repeated(&target.repeats) {
@@ -72,6 +72,14 @@ fn the_schema_v2_gives_grafanas_requests() {
     let expected = ["b", "c"].map(|pod| format!(r#"Pod {pod}: PromQL Steps {{ step_ms: 30000 }} {{app="shop"}}"#));
     assert_eq!(requests(sheet, &sides()), expected);
     assert!(matches!(&sheet.variables[1].options, Options::Query(query) if query == r#"label_values({a="b"}, app)"#));
+}
+
+#[test]
+fn panels_for_victoriametrics_have_promql() {
+    let text = r#"{"templating": {"list": [{"name": "ds", "type": "datasource", "query": "victoriametrics-datasource"}]},
+        "panels": [{"title": "A", "datasource": {"type": "victoriametrics-metrics-datasource"},
+        "targets": [{"expr": "a", "instant": true}, {"datasource": "$ds", "expr": "b", "instant": true}]}]}"#;
+    assert_eq!(requests(&sheets(text)[0], &sides()), ["A (1): PromQL Instant a", "A (2): PromQL Instant b"]);
 }
 
 #[test]

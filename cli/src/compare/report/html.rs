@@ -22,6 +22,7 @@ impl Display for Html<'_> {
         let Self(report) = self;
         f.write_str(HEAD)?;
         summary(f, report)?;
+        causes(f, report)?;
         latencies(f, report)?;
         for verdict in [Verdict::Different, Verdict::DifferentOnPurpose] {
             if report.counts[&verdict] > 0 {
@@ -58,6 +59,24 @@ fn summary(f: &mut Formatter<'_>, report: &Report) -> Result {
     report.problems.iter().try_for_each(|problem| write!(f, "<pre class=problem>Not read: {}</pre>", Text(problem)))
 }
 
+fn causes(f: &mut Formatter<'_>, report: &Report) -> Result {
+    if report.causes.is_empty() {
+        return Ok(());
+    }
+    f.write_str("<h2>Causes</h2><table><tr><th>Cause<th>Flag that removes it<th class=number>Queries")?;
+    for group in &report.causes {
+        let flag = group.cause.flag.as_deref().unwrap_or_default();
+        write!(
+            f,
+            "<tr><td>{}<td><code>{}</code><td class=number>{}",
+            Text(&group.cause.text),
+            Text(flag),
+            group.queries
+        )?;
+    }
+    f.write_str("</table>")
+}
+
 fn latencies(f: &mut Formatter<'_>, report: &Report) -> Result {
     f.write_str("<h2>Latency in ms</h2><table><tr><th>Language")?;
     for head in ["Median", "95th percentile"] {
@@ -79,6 +98,7 @@ fn card(f: &mut Formatter<'_>, source: &Source, entry: &Entry) -> Result {
     let Some(difference) = &outcome.difference else { return Ok(()) };
     write!(f, "<article class={:?}><h3><span class=quiet>{} ›</span> ", outcome.verdict, Text(&source.title))?;
     write!(f, "{}</h3><pre>{}</pre>", Text(&entry.name), Text(&entry.query))?;
+    outcome.causes.iter().try_for_each(|cause| write!(f, "<p>{}.</p>", Text(&cause.worded().text)))?;
     outcome.note.iter().try_for_each(|note| write!(f, "<p>{}.</p>", Text(note)))?;
     write!(f, "<div><dl><dt>Extent<dd>{}", Text(&difference.extent))?;
     if let (Some(subject), Some(time)) = (&difference.subject, &difference.time) {

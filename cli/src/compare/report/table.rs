@@ -1,31 +1,54 @@
-//! The report for a terminal: the differences, the reasons for skipped queries, and a row for each source.
+//! The report for a terminal: the causes, examples of each, the reasons for skipped queries, and a row for each source.
+use std::collections::BTreeMap;
+
 use trine_protocol::text::columns::{aligned, printable};
+use trine_protocol::text::plural::counted;
 
 use super::{Entry, Report, Source, Verdict, latencies_ms, ms_text};
 
-/// Differences of one verdict, or reasons, that a terminal shows.
+/// Causes, differences of one verdict, or reasons that a terminal shows.
 const SHOWN_MAX: usize = 50;
+/// Differences with the same causes that a terminal shows.
+const EXAMPLES_MAX: usize = 3;
 
 impl Report {
     pub(in crate::compare) fn table(&self) -> String {
         let mut lines = Vec::new();
-        for verdict in [Verdict::DifferentOnPurpose, Verdict::Different] {
-            lines.extend(
-                self.with_verdict(verdict).take(SHOWN_MAX).flat_map(|(source, entry)| paragraph(source, entry)),
-            );
-            lines.extend(more(self.counts[&verdict]));
+        for group in self.causes.iter().take(SHOWN_MAX) {
+            lines.push(format!("{} ({})", group.cause.text, counted(group.queries, "quer[y|ies]")));
+            lines.extend(group.cause.flag.iter().map(|flag| format!("  {flag} removes this difference")));
+        }
+        lines.extend(more(self.causes.len().saturating_sub(SHOWN_MAX)));
+        lines.extend((!self.causes.is_empty()).then(String::new));
+        for verdict in [Verdict::Different, Verdict::DifferentOnPurpose] {
+            let examples = self.examples(verdict);
+            lines.extend(examples.iter().flat_map(|(source, entry)| paragraph(source, entry)));
+            lines.extend(more(self.counts[&verdict] - examples.len()));
         }
         let skips = self.skips();
         for (reason, count, place) in skips.iter().take(SHOWN_MAX) {
             let others = if *count > 1 { format!(", and {} more", count - 1) } else { String::new() };
             lines.extend([format!("skipped: {place}{others}"), format!("  {reason}"), String::new()]);
         }
-        lines.extend(more(skips.len()));
+        lines.extend(more(skips.len().saturating_sub(SHOWN_MAX)));
         lines.extend(self.problems.iter().flat_map(|problem| problem.lines()).map(|line| format!("not read: {line}")));
+        let equal_count: usize = self.sources.iter().map(|source| source.equal_variables.len()).sum();
+        lines.extend(
+            (equal_count > 0).then(|| counted(equal_count, "variable[s] ha[s|ve] the same values in both systems")),
+        );
         lines.push(format!("compared {} to {}; latencies are medians", self.start, self.end));
         let details: String = lines.iter().map(|line| printable(line) + "\n").collect();
         let counts = Verdict::ALL.map(|verdict| format!("{} {}", self.counts[&verdict], verdict.text()));
         format!("{details}{}\n{}\n", aligned(&self.rows()), counts.join(", "))
+    }
+
+    /// Some differences for each list of causes, so that a common cause hides no rare one.
+    fn examples(&self, verdict: Verdict) -> Vec<(&Source, &Entry)> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (source, entry) in self.with_verdict(verdict) {
+            groups.entry((&entry.outcome.causes, &entry.outcome.note)).or_default().push((source, entry));
+        }
+        groups.into_values().flat_map(|group| group.into_iter().take(EXAMPLES_MAX)).take(SHOWN_MAX).collect()
     }
 
     fn rows(&self) -> Vec<Vec<String>> {
@@ -45,7 +68,7 @@ impl Report {
 }
 
 fn more(count: usize) -> Option<String> {
-    (count > SHOWN_MAX).then(|| format!("and {} more, which --html and --json show", count - SHOWN_MAX))
+    (count > 0).then(|| format!("and {count} more, which --html and --json show"))
 }
 
 fn paragraph(source: &Source, Entry { name, query, outcome, .. }: &Entry) -> Vec<String> {
@@ -63,6 +86,7 @@ fn paragraph(source: &Source, Entry { name, query, outcome, .. }: &Entry) -> Vec
     if let (Some(old_ms), Some(trine_ms)) = (outcome.old_ms, outcome.trine_ms) {
         add("took", &format!("{old_ms:.1} ms in the old system, {trine_ms:.1} ms in Trine"));
     }
+    outcome.causes.iter().take(EXAMPLES_MAX).for_each(|cause| add("cause", &cause.worded().text));
     outcome.note.iter().for_each(|note| add("note", note));
     lines.push(String::new());
     lines

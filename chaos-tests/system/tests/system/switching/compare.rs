@@ -2,5 +2,7 @@
 mod dashboards;
 mod data;
 mod failures;
+mod hidden;
+mod node_exporter;
 mod planted;
 pub(super) mod stack;

@@ -46,6 +46,7 @@ async fn a_failed_or_partial_answer_is_never_equal() {
     for (sources, path, fault, verdict, part) in [
         (&[&old][..], "/query", Fault::Edit(warn), "skipped", "a store is down"),
         (&[&old], "/label", Fault::Edit(warn), "skipped", "a store is down"),
+        (&[&new], "/label", Fault::Edit(half), "skipped", "only 2/4 shards"),
         (&[&old], "/query", Fault::Cut, "skipped", &old.url),
         (&[&old], "/query", Fault::Status(401, "bad old-secret".into()), "skipped", "bad <secret>"),
         (&[&new], "/query", Fault::Edit(half), "skipped", "only 2/4 shards"),
@@ -60,6 +61,11 @@ async fn a_failed_or_partial_answer_is_never_equal() {
         assert_has(&entry.to_string(), &[part]);
         sources.iter().for_each(|source| source.heal());
     }
+
+    // Equal answers prove too little while the data of a selector is unknown.
+    std::fs::write(cluster.dir().join("a.txt"), "sum(up)").unwrap();
+    new.fault(|request| request.target.contains("__name__").then(|| Fault::Status(422, "too many".into())));
+    assert_has(&compare(" --queries a.txt", 1).await, &["the data of up is not compared", r#""failed": 1"#]);
 }
 
 /// A system that makes its own choice among equal values, and among the traces of a full page.

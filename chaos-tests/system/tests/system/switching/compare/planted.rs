@@ -149,7 +149,7 @@ async fn check_instants(stack: &Stack) {
 
 async fn check_table_and_page(stack: &Stack) {
     let table = stack.compare("--dashboards shop.json --tenant changed --tolerance 1e-7 --html a.html", 1).await;
-    assert_has(&table, &["different: Shop > lost sample", "first  case0{pod=\"a\"} at", "19 queries have different"]);
+    assert_has(&table, &["different: Shop > lost series", "first  case0{pod=\"a\"} at", "19 queries have different"]);
     let page = std::fs::read_to_string(stack.cluster.dir().join("a.html")).unwrap();
     assert_has(&page, &["<svg", "<mark> &lt;b&gt;twice&lt;/b&gt;</mark>"]);
 }
