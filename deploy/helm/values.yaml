@@ -119,6 +119,9 @@ service:
   # More Services with the same ports, such as [loki, tempo, mimir], so that clients keep their addresses.
   # An entry such as {name: loki-gateway, port: 80, listener: loki} has one port, which leads to a key of config.listen.
   aliases: []
+  # `appProtocol` of the ports, by their key in config.listen, such as {http: https}. "" removes it. By default, the port
+  # between nodes has `tcp`. With a certificate, the other TCP ports have `tls`, or `tcp` with tls.allowPlain.
+  appProtocols: {}
 
 # Leads to the web interface and all HTTP APIs.
 ingress:
@@ -235,6 +238,8 @@ grafana:
       grafana_datasource: "1"
     # Environment variable of Grafana with a token of the scope `read`. Empty: TRINE_TOKEN if access.mode is required.
     tokenVariable: ""
+    # Longest interval between two samples of a series. Empty: the longest one below `prometheus` and `agent`, or else 1m.
+    scrapeInterval: ""
     # Also add data sources for the tenant of `trine demo`.
     demo: false
   dashboards:
@@ -255,6 +260,12 @@ priorityClassName: ""
 
 podAnnotations: {}
 podLabels: {}
+# Pods of the Jobs that run at an install or upgrade. A Job never ends beside a sidecar that keeps running.
+jobs:
+  podAnnotations: {}
+  podLabels: {}
+# The ids 10001 below. "auto": remove them on OpenShift, unless pods run with them already. Or "keep", or "remove".
+defaultIds: auto
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

@@ -23,6 +23,20 @@ spec:
         - protocol: UDP
           port: 7072
           endPort: 65535
+        # A network plugin without ranges opens only the first port of each. Add a listener of your own here, too.
+        - port: 9090
+        - port: 3100
+        - port: 3200
+        - port: 8080
+        - port: 4317
+        - port: 4318
+        - port: 14250
+        - port: 14268
+        - port: 9411
+        - port: 1514
+        - {protocol: UDP, port: 6831}
+        - {protocol: UDP, port: 6832}
+        - {protocol: UDP, port: 1515}
     - from:
         - podSelector:
             matchLabels:

@@ -89,6 +89,8 @@ spec:
     app.kubernetes.io/name: trine
   ports:
     - name: grpc-node
+      # The port carries TLS. Istio would conclude from its name that it carries plain gRPC.
+      appProtocol: tcp
       port: 7070
       targetPort: rpc
     - name: gossip

@@ -90,7 +90,11 @@ spec:
             # With the key, commands in the pod are also answered once requests need tokens.
             - name: TRINE_CLUSTER_KEY_FILE
               value: /etc/trine-key/key
+            # Commands in the pod, such as an import, can write only to the volume.
+            - name: TMPDIR
+              value: /var/lib/trine
             # A node that is told to stop reads this StatefulSet, and drains itself if it is scaled away.
+            # With this variable, the listeners on 0.0.0.0 also accept IPv6.
             - name: TRINE__CLUSTER__STATEFUL_SET
               value: trine
             - name: TRINE__NODE__STOP_GRACE_S
@@ -182,7 +186,10 @@ spec:
           configMap:
             name: trine-config
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind, so Argo CD would see a difference without them.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           app.kubernetes.io/name: trine

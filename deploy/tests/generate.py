@@ -50,6 +50,9 @@ LATER = {
     "rbac.oldClusterRoles",
     "grafana.datasources.tokenVariable",
     "grafana.datasources.demo",
+    "grafana.datasources.scrapeInterval",
+    "jobs",
+    "defaultIds",
 }
 # Many charts ask users to remove this value when they set minAvailable.
 OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
@@ -83,6 +86,8 @@ FORMS: dict[str, Object] = {
     "rbac.secretNamespaces": items(text(LABEL)),
     "rbac.oldClusterRoles": one_of("auto", "keep", "remove"),
     "grafana.datasources.tokenVariable": text("|[A-Za-z_][A-Za-z0-9_]*"),
+    "grafana.datasources.scrapeInterval": text("|[0-9]+[smh]"),
+    "defaultIds": one_of("auto", "keep", "remove"),
     "podAntiAffinity": one_of("hard", "soft"),
     "affinity": closed({key: {"type": "object"} for key in ["nodeAffinity", "podAffinity", "podAntiAffinity"]}),
     "nodeSelector": TEXTS,
@@ -132,6 +137,8 @@ def config_schema() -> Object:
 def schema_of(path: str, default: Any) -> Object:
     if path == "config":
         return config_schema()
+    if path == "service.appProtocols":
+        return closed({key: {"type": "string"} for key in config_schema()["properties"]["listen"]["properties"]})
     if path in FORMS:
         return FORMS[path]
     if path.lower().endswith(("labels", "annotations")):

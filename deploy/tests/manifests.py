@@ -3,6 +3,7 @@
 Run as a program, it prints every finding and then fails.
 """
 
+import json
 import pathlib
 import re
 import sys
@@ -142,6 +143,10 @@ def network(policies: list[Object], labels: Labels, ports: dict[str, tuple[int, 
         is_open = reaches(policies, labels, None, protocol, port)
         expect(is_open == ((port, protocol) not in of_nodes), f"NetworkPolicy: strangers and {protocol} port {port}")
         expect(reaches(policies, labels, labels, protocol, port), f"NetworkPolicy: nodes and {protocol} port {port}")
+    without_ranges = json.loads(json.dumps(policies), object_hook=lambda o: {k: v for k, v in o.items() if k != "endPort"})
+    for port, protocol in ports.values():
+        is_open = reaches(without_ranges, labels, None, protocol, port)
+        expect(is_open == ((port, protocol) not in of_nodes), f"NetworkPolicy without ranges: {protocol} port {port}")
 
 
 def grafana(path: pathlib.Path) -> None:

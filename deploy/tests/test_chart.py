@@ -3,7 +3,10 @@
 import copy
 import functools
 import json
+import os
+import pathlib
 import re
+import tempfile
 import tomllib
 import unittest
 from collections.abc import Iterator
@@ -15,7 +18,7 @@ from kubernetes_validate import utils as kubernetes  # type: ignore[import-untyp
 
 import generate
 import manifests
-from common import CHART, DEPLOY, ROOT, VERSION, Failed, Object, documents, load, named
+from common import CHART, DEPLOY, ROOT, VERSION, Failed, Object, documents, load, named, run
 from helm import NAMESPACE, VERSIONS, helm, matrix, render, template
 
 # The library reads megabytes of definitions again for each object.
@@ -144,6 +147,43 @@ class Chart(unittest.TestCase):
         self.assertEqual([manifests.reaches(policies, node, peer, "TCP", 7070) for peer in peers], [False, True, False, False])
         self.assertFalse(named(objects, "Service", "store")["spec"]["selector"].items() <= job.items())
 
+    def test_a_mesh_takes_no_encrypted_port_for_plain_http(self) -> None:
+        for name, of_clients in [("default", None), ("protected", "tls"), ("minimal", "tcp"), ("all", "tls")]:
+            for port in [port for o in rendered(name) if o["kind"] == "Service" for port in o["spec"]["ports"]]:
+                # The agents' ports name no protocol, and have no TLS.
+                usual = of_clients if port.get("protocol") == "TCP" else None
+                special = {"rpc": "tcp", "loki": "https" if name == "all" else usual}
+                self.assertEqual(port.get("appProtocol"), special.get(port["targetPort"], usual), (name, port))
+        pod = named(rendered("all"), "Job", "store-settings")["spec"]["template"]["metadata"]
+        self.assertEqual(pod["labels"], {"app.kubernetes.io/name": "store-settings", "sidecar.istio.io/inject": "false"})
+        self.assertEqual(pod["annotations"], {"linkerd.io/inject": "disabled"})
+
+    def test_openshift_chooses_the_ids_that_the_user_has_not_set(self) -> None:
+        def ids(objects: list[Object]) -> list[set[str]]:
+            pods = [o["spec"]["template"]["spec"] for o in objects if o["kind"] in ("StatefulSet", "Job")]
+            return [set(pod["securityContext"]) & {"runAsUser", "runAsGroup", "fsGroup"} for pod in pods]
+
+        cases: list[tuple[Object, set[str]]] = [
+            ({}, set()),
+            ({"podSecurityContext": {"fsGroup": 1000680000}}, {"fsGroup"}),
+            ({"defaultIds": "keep"}, {"runAsUser", "runAsGroup", "fsGroup"}),
+        ]
+        flags = ["--kube-version=1.30.0", "--api-versions=security.openshift.io/v1"]
+        for values, expected in cases:
+            for version in VERSIONS:
+                text = helm(version, "template", "trine", CHART, *flags, values=values | {"retention": {"logs": "1d"}})
+                self.assertEqual(ids(documents(text)), [expected, expected], values)
+        overlay = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        base = os.path.relpath(DEPLOY / "kubernetes", overlay)
+        (overlay / "kustomization.yaml").write_text(f"resources: [{base}]\ncomponents: [{base}/openshift]\n")
+        self.assertEqual(ids(documents(run("kubectl", "kustomize", overlay))), [set()])
+
+    def test_commands_in_a_pod_have_a_temporary_folder(self) -> None:
+        for name in ["default", "protected"]:
+            [container] = named(rendered(name), "StatefulSet")["spec"]["template"]["spec"]["containers"]
+            [folder] = [variable["value"] for variable in container["env"] if variable["name"] == "TMPDIR"]
+            self.assertIn({"name": "data", "mountPath": folder}, container["volumeMounts"])
+
     def test_the_monitor_scrapes_each_node_once(self) -> None:
         objects = rendered("all")
         monitor = named(objects, "ServiceMonitor", "store")["spec"]
@@ -236,6 +276,8 @@ class Chart(unittest.TestCase):
                 source["jsonData"]["streamingEnabled"] = {"search": True, "metrics": True}
             else:
                 del source["secureJsonData"]["basicAuthPassword"]
+            if source["type"] == "prometheus":
+                source["jsonData"]["timeInterval"] = "60s" if source["uid"] == "trine-metrics" else "15s"
             if source["secureJsonData"]["httpHeaderValue1"] == "$TRINE_TENANT":
                 source["secureJsonData"]["httpHeaderValue1"] = "default"
         self.assertNotRegex(sources["data"]["trine.yaml"], r"\$\{?TRINE_", "Grafana's pod does not have this variable")
@@ -243,6 +285,26 @@ class Chart(unittest.TestCase):
         files = {f"trine-{path.name}": json.loads(path.read_text()) for path in provisioning.glob("dashboards/trine/*.json")}
         self.assertTrue(files)
         self.assertEqual({name: json.loads(text) for name, text in dashboards["data"].items()}, files)
+
+    def test_data_sources_follow_the_longest_scrape_interval(self) -> None:
+        def scraping(config: str) -> Object:
+            return {"prometheus": {"config": config}}
+
+        jobs = "scrape_configs: [{job_name: a}, {job_name: b, scrape_interval: 20s}]"
+        cases: list[tuple[Object, str, str]] = [
+            (scraping(jobs), "60s", "15s"),
+            (scraping(f"global: {{scrape_interval: 5s}}\n{jobs}"), "20s", "15s"),
+            (scraping(f"global: {{scrape_interval: 1m30s}}\n{jobs}"), "90s", "15s"),
+            (scraping("scrape_configs: [{job_name: a, scrape_interval: 500ms}]"), "15s", "15s"),
+            (scraping("global: {scrape_interval: 2m}\nscrape_config_files: [/jobs/*]"), "120s", "15s"),
+            ({"agent": {"enabled": True}}, "30s", "15s"),
+            ({"prometheus": {"monitorSelector": "all"}, "config": {"telemetry": {"interval_s": 45}}}, "30s", "45s"),
+            ({"grafana": {"datasources": {"scrapeInterval": "10s"}}}, "10s", "15s"),
+        ]
+        for values, *expected in cases:
+            [file] = documents(named(render(values), "ConfigMap", "trine-datasources")["data"]["trine.yaml"])
+            intervals = [source["jsonData"]["timeInterval"] for source in file["datasources"] if source["type"] == "prometheus"]
+            self.assertEqual(intervals, expected, values)
 
     def test_data_sources_follow_tokens_and_tls(self) -> None:
         """cli/src/grafana/sources/releases.rs has the releases of Grafana that need these settings."""
@@ -294,6 +356,7 @@ class Chart(unittest.TestCase):
             ({"prometheus": {"config": "a: ["}}, ["prometheus.config", "not valid YAML"]),
             ({"service": {"aliases": ["trine"]}}, ["service.aliases", "Remove the alias"]),
             ({"service": {"aliases": [{"name": "a", "port": 80, "listener": "rpc"}]}}, ["service.aliases", "loki, mimir"]),
+            ({"service": {"appProtocols": {"grpc-node": "tcp"}}}, ["appProtocols", "grpc-node", "not allowed"]),
             ({"agent": {"outboxSize": "1Gi"}}, ["outboxSize", "[KMGT]i?B"]),
         ]
         for values, parts in cases:
@@ -324,9 +387,11 @@ class Chart(unittest.TestCase):
         self.assertEqual(key, {"name": secret["metadata"][0]["name"], "key": next(iter(secret["data"]))})
 
     def test_the_values_in_the_manual_render(self) -> None:
-        names = ["start/kubernetes.md", "operations/helm.md", "operations/object-storage.md"]
+        names = ["start/kubernetes.md", "operations/helm.md", "operations/kubernetes.md", "operations/object-storage.md"]
         pages = "".join((ROOT / "docs" / page).read_text() for page in names)
         examples = re.findall(r"^```yaml\n(.*?)^```", pages, re.M | re.S)
         self.assertTrue(examples)
         for example in examples:
-            self.assertNotEqual(render(documents(example)[0]), rendered("default"))
+            # The values of the Jobs show only if there is one.
+            base = {"retention": {"logs": "1d"}} if example.startswith("jobs:") else {}
+            self.assertNotEqual(render(base | documents(example)[0]), render(base))

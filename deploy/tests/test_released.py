@@ -1,17 +1,33 @@
 """Values of earlier charts give the same ports, names and volumes today."""
 
+import json
 import pathlib
 import shutil
 import tempfile
 import unittest
 
 from common import CHART, Object, load, named
-from helm import NAMESPACE, render
+from helm import NAMESPACE, render, template
 from released import released
+
+
+def without_additions(o: Object) -> Object:
+    """Removes the fields that chart 0.4.0 adds."""
+    o = json.loads(json.dumps(o).replace("=[::]:", "=0.0.0.0:"))
+    spec = o.get("spec", {})
+    for port in spec.get("ports", []):
+        port.pop("appProtocol", None)
+    for claim in spec.get("volumeClaimTemplates", []):
+        claim.pop("apiVersion", None)
+        claim.pop("kind", None)
+    if o["kind"] == "NetworkPolicy":
+        spec["ingress"][0]["ports"] = [port for port in spec["ingress"][0]["ports"] if "endPort" in port]
+    return o
 
 
 def interface(o: Object) -> object:
     """Returns the parts of an object that clients, data and running pods rely on."""
+    o = without_additions(o)
     if o["kind"] in ("StatefulSet", "DaemonSet", "Job"):
         pod = o["spec"]["template"]["spec"]
         fields = ["name", "args", "ports", "volumeMounts"]
@@ -58,5 +74,10 @@ class Released(unittest.TestCase):
 
     def test_the_image_of_0_2_0_gets_the_pods_of_its_own_chart(self) -> None:
         values = {"image": {"tag": "0.2.0"}, "access": {"mode": "observe"}}
-        now, before = (named(render(values, chart=chart), "StatefulSet")["spec"] for chart in [CHART, released("helm")])
-        self.assertEqual(now, before)
+        now, before = (named(render(values, chart=chart), "StatefulSet") for chart in [CHART, released("helm")])
+        self.assertEqual(without_additions(now)["spec"], before["spec"])
+
+    def test_only_images_that_can_do_without_ipv6_listen_on_it(self) -> None:
+        for tag, count in [("0.2.0", 0), ("v0.3.0", 0), ("", 3), ("0.30.0", 3)]:
+            text = template({"image": {"tag": tag}, "agent": {"enabled": True, "otlp": {"enabled": True}}})
+            self.assertEqual(text.count("[::]"), count, tag)

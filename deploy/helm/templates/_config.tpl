@@ -5,6 +5,7 @@
 {{- $join := list (printf "%s:%v" $headless $ports.gossip.number) -}}
 {{- if .Values.rbac.create }}{{ $join = append $join (printf "k8s:%s" $headless) }}{{ end -}}
 {{- $listen := dict -}}
+{{- /* Pods open these on IPv6, too. With [::], an image of 0.3 would not start on a machine without IPv6. */ -}}
 {{- range $key, $port := $ports }}{{ $_ := set $listen $key (printf "0.0.0.0:%v" $port.number) }}{{ end -}}
 {{- $config := dict
   "node" (dict "data_dir" "/var/lib/trine" "stop_grace_s" 120)

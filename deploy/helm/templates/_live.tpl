@@ -28,6 +28,12 @@
 {{- if and $isApplied $isScaled }}yes{{ end -}}
 {{- end }}
 
+{{/* Not empty if Kubernetes has admitted pods that name their user. Their volumes belong to that user. */}}
+{{- define "trine.live.hasOwnIds" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "trine.name" .) -}}
+{{- if and (dig "status" "replicas" 0 $live) (dig "spec" "template" "spec" "securityContext" "runAsUser" 0 $live) }}yes{{ end -}}
+{{- end }}
+
 {{/* Takes a list: the context and a ClusterRole's name in chart 0.2.0. Not empty if that role stays for the user's bindings. */}}
 {{- define "trine.live.keepsOldRole" -}}
 {{- $root := first . }}{{ $choice := $root.Values.rbac.oldClusterRoles | default "auto" -}}

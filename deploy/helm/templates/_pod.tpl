@@ -3,12 +3,25 @@
 {{/* Fields that the pods of the nodes and of the Jobs share. */}}
 {{- define "trine.podBasics" -}}
 securityContext:
-  {{- toYaml (.Values.podSecurityContext | default dict) | nindent 2 }}
+  {{- include "trine.podSecurityContext" . | nindent 2 }}
 {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with get $.Values $field }}
 {{ dict $field . | toYaml }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* OpenShift refuses ids outside the range of the namespace, and gives a pod its own if it has none. */}}
+{{- define "trine.podSecurityContext" -}}
+{{- $context := deepCopy (.Values.podSecurityContext | default dict) -}}
+{{- $choice := .Values.defaultIds | default "auto" -}}
+{{- $isOpenShift := .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- if or (eq $choice "remove") (and (eq $choice "auto") $isOpenShift (not (include "trine.live.hasOwnIds" .))) -}}
+  {{- range list "runAsUser" "runAsGroup" "fsGroup" -}}
+    {{- if eq (get $context . | int) 10001 }}{{ $_ := unset $context . }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $context -}}
 {{- end }}
 
 {{/* Two nodes should not share a machine, because two replicas of a shard would be lost with it. */}}
@@ -79,6 +92,8 @@ securityContext:
 {{- if not (include "trine.hasOldImage" .) }}
 TRINE__CLUSTER__STATEFUL_SET: {{ include "trine.name" . | quote }}
 TRINE__NODE__STOP_GRACE_S: {{ include "trine.gracePeriod" . | quote }}
+{{- /* Commands in the pod, such as an import, can write only to the volume. */}}
+TMPDIR: {{ (include "trine.config" . | fromJson).node.data_dir | quote }}
 {{- with get (include "trine.settings" . | fromJson) "access.mode" }}
 TRINE__ACCESS__FIRST_MODE: {{ quote . }}
 {{- end }}
@@ -105,6 +120,17 @@ TRINE__PROMETHEUS__{{ snakecase $name | upper }}: {{ ternary (toJson $value) $va
 {{/* Not empty if each pod has a claim. */}}
 {{- define "trine.isPersistent" -}}
 {{- if dig "enabled" true .Values.persistence }}yes{{ end -}}
+{{- end }}
+
+{{/* Takes a list: the context and the suffix of the Job's name. Its pod has another name than the nodes, so no Service leads there. */}}
+{{- define "trine.jobPodMetadata" -}}
+{{- $root := first . }}{{ $jobs := $root.Values.jobs | default dict -}}
+labels:
+  {{- merge (dict "app.kubernetes.io/name" (printf "%s%s" (include "trine.name" $root) (last .))) ($jobs.podLabels | default dict) | toYaml | nindent 2 }}
+{{- with $jobs.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{/* Fields that the containers of all Jobs share. With less CPU, a container needs minutes to start on a full machine. */}}

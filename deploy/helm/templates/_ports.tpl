@@ -32,10 +32,31 @@ gossip: {name: gossip, service: gossip, protocol: UDP, number: 7071}
 {{- toYaml $ports -}}
 {{- end }}
 
+{{/* The same for Services. Istio reads the protocol from a port's name, so `appProtocol` corrects each name that misleads. */}}
+{{- define "trine.portsOfServices" -}}
+{{- $ports := include "trine.ports" . | fromYaml -}}
+{{- $tls := (include "trine.config" . | fromJson).tls | default dict -}}
+{{- range $key, $port := $ports -}}
+  {{- if eq $key "rpc" -}}
+    {{- /* The nodes use TLS or not, as their key and their releases decide. */ -}}
+    {{- $_ := set $port "appProtocol" "tcp" -}}
+  {{- else if and $tls.certificate_file (eq $port.protocol "TCP") -}}
+    {{- $_ := set $port "appProtocol" (ternary "tls" "tcp" (empty $tls.allow_plain)) -}}
+  {{- end -}}
+{{- end -}}
+{{- range $key, $protocol := .Values.service.appProtocols -}}
+  {{- with get $ports $key }}{{ $_ := set . "appProtocol" $protocol }}{{ end -}}
+{{- end -}}
+{{- toYaml $ports -}}
+{{- end }}
+
 {{- define "trine.servicePorts" -}}
 {{- range . }}
 - name: {{ .service }}
   protocol: {{ .protocol }}
+  {{- with .appProtocol }}
+  appProtocol: {{ quote . }}
+  {{- end }}
   port: {{ .number }}
   targetPort: {{ .name }}
 {{- end }}

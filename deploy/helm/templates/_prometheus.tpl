@@ -36,3 +36,27 @@
 {{- $config := get (include "trine.prometheus.files" . | fromJson) "prometheus.yml" | fromYaml | toJson -}}
 {{- if or (include "trine.prometheus.readsMonitors" .) (and .Values.rbac.create (contains `"kubernetes_sd_configs":` $config)) }}yes{{ end -}}
 {{- end }}
+
+{{/* Longest scrape interval that the values name, and at least 15 s. Without any, it is Prometheus' default. */}}
+{{- define "trine.prometheus.interval" -}}
+{{- $values := .Values.prometheus | default dict }}{{ $intervals := list -}}
+{{- $files := list (get (include "trine.prometheus.files" . | fromJson) "prometheus.yml") -}}
+{{- if .Values.agent.enabled }}{{ $files = append $files (get (include "trine.agent.files" . | fromJson) "node-jobs.yml") }}{{ end -}}
+{{- range $files -}}
+  {{- $config := fromYaml . }}{{ $global := ($config.global | default dict).scrape_interval | default "1m" -}}
+  {{- range $config.scrape_configs }}{{ $intervals = append $intervals ((. | default dict).scrape_interval | default $global) }}{{ end -}}
+  {{- if $config.scrape_config_files }}{{ $intervals = append $intervals $global }}{{ end -}}
+{{- end -}}
+{{- /* The chart cannot see the monitors, so it takes the operator's default. */ -}}
+{{- if or $values.monitorSelector $values.object }}{{ $intervals = append $intervals "30s" }}{{ end -}}
+{{- $longest := 15 }}{{ $units := dict "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 "y" 31536000 -}}
+{{- range $intervals | default (list "1m") -}}
+  {{- $seconds := 0 -}}
+  {{- range regexFindAll "[0-9]+(ms|[smhdwy])" (toString .) -1 -}}
+    {{- $number := regexFind "[0-9]+" . -}}
+    {{- $seconds = add $seconds (ternary (div (atoi $number) 1000) (mul (atoi $number) (get $units (trimPrefix $number .))) (hasSuffix "ms" .)) -}}
+  {{- end -}}
+  {{- $longest = max $longest $seconds -}}
+{{- end -}}
+{{- $longest }}s
+{{- end }}

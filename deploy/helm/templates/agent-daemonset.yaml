@@ -4,6 +4,8 @@
 {{- $selector := include "trine.agent.selector" . | fromYaml }}
 {{- $files := include "trine.agent.files" . | fromJson }}
 {{- $secrets := include "trine.agent.secrets" . | fromYaml }}
+{{- /* Agents before 0.4 cannot listen on [::] on a machine without IPv6. */}}
+{{- $any := regexMatch `^v?0\.[23]($|[^0-9])` .Values.image.tag | ternary "0.0.0.0" "[::]" }}
 {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9080" "checksum/config" (toJson $files | sha256sum) -}}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -41,7 +43,7 @@ spec:
             - agent
             - --url={{ include "trine.url" . }}
             - --node-name=$(NODE_NAME)
-            - --listen=0.0.0.0:9080
+            - --listen={{ $any }}:9080
             - --state-dir=/var/lib/trine-agent
             - --outbox-size={{ $agent.outboxSize }}
             {{- if $agent.metrics.enabled }}
@@ -57,8 +59,8 @@ spec:
             - --{{ .flag }}={{ .path }}/{{ .key }}
             {{- end }}
             {{- if $agent.otlp.enabled }}
-            - --otlp-grpc=0.0.0.0:4317
-            - --otlp-http=0.0.0.0:4318
+            - --otlp-grpc={{ $any }}:4317
+            - --otlp-http={{ $any }}:4318
             {{- end }}
             {{- range $agent.extraArgs }}
             - {{ toJson . }}

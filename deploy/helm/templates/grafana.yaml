@@ -19,6 +19,12 @@
     {{- $_ := unset .jsonData "httpHeaderName3" }}
     {{- $_ := unset (unset .secureJsonData "basicAuthPassword") "httpHeaderValue3" }}
   {{- end }}
+  {{- /* Grafana derives $__rate_interval from this. A shorter one than that of the samples leaves gaps in each rate. */}}
+  {{- if eq .uid "trine-metrics" }}
+    {{- $_ := set .jsonData "timeInterval" ($grafana.datasources.scrapeInterval | default (include "trine.prometheus.interval" $)) }}
+  {{- else if eq .uid "trine-metrics-trine" }}
+    {{- $_ := set .jsonData "timeInterval" (printf "%ds" (dig "telemetry" "interval_s" 0 $.Values.config | max 15)) }}
+  {{- end }}
   {{- /* Grafana 12 and older stream without TLS unless basic auth is on. */}}
   {{- if and (eq .type "tempo") (not (include "trine.needsTls" $)) }}
     {{- $_ := set .jsonData "streamingEnabled" (dict "search" true "metrics" true) }}

@@ -20,6 +20,10 @@ spec:
         - {protocol: {{ $protocol }}, port: {{ add1 $closed }}, endPort: 65535}
         {{- end }}
         {{- end }}
+        # A network plugin without ranges opens only the first port of each.
+        {{- range omit $ports "rpc" "gossip" }}
+        - {protocol: {{ .protocol }}, port: {{ .number }}}
+        {{- end }}
       {{- with .Values.networkPolicy.ingressFrom }}
       from:
         # Commands in the pods, the Job and the agents are clients, too.

@@ -11,8 +11,7 @@ spec:
   backoffLimit: 3
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: {{ $name }}
+      {{- include "trine.jobPodMetadata" (list . "-replicas") | nindent 6 }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}

@@ -1,4 +1,4 @@
-{{- $ports := include "trine.ports" . | fromYaml -}}
+{{- $ports := include "trine.portsOfServices" . | fromYaml -}}
 # Clients use this Service. It has all APIs and leads to any ready pod.
 apiVersion: v1
 kind: Service

@@ -21,9 +21,7 @@ spec:
   backoffLimit: 8
   template:
     metadata:
-      labels:
-        # The name differs from that of the nodes, so that no Service leads here.
-        app.kubernetes.io/name: {{ include "trine.name" $ }}-settings
+      {{- include "trine.jobPodMetadata" (list $ "-settings") | nindent 6 }}
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false

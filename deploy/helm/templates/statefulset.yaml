@@ -135,7 +135,10 @@ spec:
           emptyDir: {}
   {{- else }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind, so Argo CD would see a difference without them.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           {{- toYaml $selector | nindent 10 }}

@@ -44,7 +44,7 @@ spec:
             - agent
             - --url=http://trine.$(POD_NAMESPACE).svc:9090
             - --node-name=$(NODE_NAME)
-            - --listen=0.0.0.0:9080
+            - --listen=[::]:9080
             - --state-dir=/var/lib/trine-agent
             - --outbox-size=1GiB
             - --scrape-config-file=/etc/trine-agent/node-jobs.yml

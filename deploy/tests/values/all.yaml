@@ -19,6 +19,7 @@ service:
   type: LoadBalancer
   annotations: {a: "1"}
   labels: {g: h}
+  appProtocols: {loki: https}
   aliases: [loki, {name: mimir-nginx, port: 80, listener: mimir}]
 ingress:
   enabled: true
@@ -66,7 +67,7 @@ agent:
   extraVolumeMounts: [{name: system, mountPath: /var/log, readOnly: true}]
 grafana:
   namespace: grafana
-  datasources: {demo: true, labels: {grafana_datasource: "yes"}, tokenVariable: READ_TOKEN}
+  datasources: {demo: true, labels: {grafana_datasource: "yes"}, tokenVariable: READ_TOKEN, scrapeInterval: 2m}
   dashboards: {labels: {grafana_dashboard: "yes"}, annotations: {grafana_folder: Trine}}
 podAntiAffinity: soft
 affinity:
@@ -79,6 +80,8 @@ topologySpreadConstraints: [{topologyKey: rack, maxSkew: 2, whenUnsatisfiable: D
 priorityClassName: high
 podAnnotations: {note: "a: b # {{ c }}"}
 podLabels: {team: "1"}
+jobs: {podAnnotations: {linkerd.io/inject: disabled}, podLabels: {sidecar.istio.io/inject: "false"}}
+defaultIds: remove
 podSecurityContext: {runAsUser: 2000}
 securityContext: {runAsGroup: 2000}
 extraArgs: ["--set=scrub.interval_s=0"]
