@@ -3,6 +3,7 @@ mod agent;
 pub(crate) mod cold;
 mod compare;
 pub(crate) mod faketime;
+pub(crate) mod guide;
 mod nginx;
 mod otlp;
 mod otlp_json;
