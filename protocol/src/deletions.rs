@@ -122,7 +122,7 @@ impl fmt::Display for Amount {
 pub struct Copies {
     /// Time for the nodes' disks.
     pub disks_ms: u64,
-    /// Time for the bucket and the scheduled backups, too. Null if backups do not expire.
+    /// Time for the bucket and the scheduled backups, too. Null if backups do not expire, or if a bucket keeps deleted objects.
     #[schema(required)]
     pub last_copy_ms: Option<u64>,
     /// Copies to which these times do not apply.
