@@ -16,6 +16,7 @@ mod store;
 
 use std::cmp::Ordering;
 
+use reqwest::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -102,8 +103,14 @@ impl Import {
         let (tally, progress) = copy(&*store, &choice, plan, intake(Pass::Send(Box::new(upload))))?;
         out::print(tally.text("imported") + &progress.exported_text() + &progress.uncounted_text())?;
 
-        let proof = block_on(prove(&trine, store.noun(), &tally, range, retention))?;
         let complete = tally.complete("the import lacks the data that is listed as missing; everything else is stored");
+        // Like files, a folder needs only the right to write.
+        if !store.is_live() && !block_on(may_read(&trine))? {
+            checkpoint.remove()?;
+            out::note("warning: the samples in the cluster are not counted, because this client may not read them")?;
+            return complete;
+        }
+        let proof = block_on(prove(&trine, store.noun(), &tally, range, retention))?;
         // If only a count has failed, the next run need not read everything again.
         if proof.is_counted() || complete.is_err() {
             checkpoint.remove()?;
@@ -191,6 +198,13 @@ fn check_count(block: &Block, progress: &Progress, intake: &mut Intake) -> Resul
         ),
         _ => Ok(()),
     }
+}
+
+/// Whether neither the token nor a proxy forbids queries. The count reports any other failure.
+async fn may_read(trine: &Remote) -> Result<bool, Error> {
+    let refusals = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN, StatusCode::NOT_FOUND];
+    let answer = trine.fetch(trine.get("/api/v1/query?query=1"), 64 << 10).await;
+    Ok(!answer.is_err_and(|failure| refusals.into_iter().any(|status| failure.has_status(status))))
 }
 
 /// Counts each day that has samples in the cluster, too.

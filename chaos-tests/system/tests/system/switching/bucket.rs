@@ -18,6 +18,7 @@ use super::prometheus::{midnight_ms, write};
 use super::source::{Fault, Source, assert_has, counts_by_day, run, trine};
 use crate::buckets::proxy::Proxy;
 use crate::buckets::store::{SECRET, Store, USER};
+use crate::harness::start_nginx;
 use crate::moving::blocks::make_blocks;
 use crate::moving::data::HOUR_MS;
 
@@ -346,6 +347,16 @@ async fn folders_that_would_merge_tenants_or_hide_a_block_are_named() {
     assert_has(&run(it.import_path("mimir", ""), 1).await, &["mimir/team-a", "mimir/team-b", "its own --tenant"]);
     run(it.import_path("mimir/team-a", ""), 0).await;
     assert_has(&run(it.import_path("snapshot", ""), 1).await, &["imported 120 samples", "4/meta.json does not exist"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_may_only_write_imports_a_folder_with_a_warning() {
+    let it = Move::new(&[]).await;
+    it.upload(1, (0, 0..1), &[1], Value::Null);
+    let directives = format!("location = /api/v1/write {{ proxy_pass {}; }} location / {{ return 403; }}", it.node.url);
+    let (proxy, _nginx) = start_nginx(&directives, it.node.dir()).await;
+    let shown = run(trine(it.node.dir(), &format!("import copy --url {}", proxy.base())), 0).await;
+    assert_has(&shown, &["imported 120 samples", "not counted, because this client may not read"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
