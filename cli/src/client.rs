@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use trine_protocol::tenant::TENANT_HEADER;
@@ -104,9 +105,11 @@ impl Answer {
     }
 
     fn unreadable(&self, cause: &dyn std::error::Error) -> Failure {
-        let is_page = self.body.trim_ascii_start().starts_with(b"<");
-        let cause =
-            if is_page { "it is a web page; check the URL and the credentials".to_owned() } else { cause.to_string() };
+        let cause = if is_page(&self.body) {
+            "it is a web page; check the URL and the credentials".to_owned()
+        } else {
+            cause.to_string()
+        };
         Failure::Unreadable { url: self.url.clone(), cause: quoted(cause.as_bytes()) }
     }
 }
@@ -134,6 +137,16 @@ impl<'a> Http<'a> {
     pub(crate) fn build(self) -> Result<reqwest::Client, Error> {
         let tls = self.sign_in.unwrap_or(&SignIn::default()).tls().map_err(Error::Query)?;
         self.builder(tls)?.build().map_err(|error| Error::Query(format!("make a client: {error}")))
+    }
+
+    /// A client that follows only redirects which keep the body. After any other, a page would seem to confirm the write.
+    pub(crate) fn build_for_writes(self) -> Result<reqwest::Client, Error> {
+        let tls = self.sign_in.unwrap_or(&SignIn::default()).tls().map_err(Error::Query)?;
+        let policy = Policy::custom(|attempt| match attempt.status().as_u16() {
+            307 | 308 => Policy::default().redirect(attempt),
+            _ => attempt.stop(),
+        });
+        self.builder(tls)?.redirect(policy).build().map_err(|error| Error::Query(format!("make a client: {error}")))
     }
 
     fn builder(self, tls: rustls::ClientConfig) -> Result<reqwest::ClientBuilder, Error> {
@@ -265,9 +278,20 @@ pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
 }
 
-/// The start of a server's text, safe for a terminal.
-fn quoted(body: &[u8]) -> String {
-    printable(&String::from_utf8_lossy(body).trim().chars().take(QUOTED_CHARS_MAX).collect::<String>())
+/// Whether a body is a web page, as proxies send them.
+pub(crate) fn is_page(body: &[u8]) -> bool {
+    body.trim_ascii_start().starts_with(b"<")
+}
+
+/// The start of a server's text, or the title of its web page, safe for a terminal.
+pub(crate) fn quoted(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    let title = text.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>"));
+    let text = match title {
+        Some((title, _)) if is_page(body) => format!("a web page with the title \"{}\"", title.trim()),
+        _ => text.into_owned(),
+    };
+    printable(&text.trim().chars().take(QUOTED_CHARS_MAX).collect::<String>())
 }
 
 /// Runs a command's requests on this thread. It does not wait for a lookup of a name that still hangs afterwards.

@@ -95,7 +95,7 @@ pub struct ExportFlags {
     /// File to write, or `-` for standard output. An existing file is replaced. For traces and for all signals: a new or empty directory.
     #[arg(long, default_value = "-")]
     pub(crate) output: PathBuf,
-    /// Send the data to this receiver of remote write 2.0, Loki's push or OTLP over HTTP. A URL without a path gets the usual one.
+    /// Send the data to this receiver of remote write 2.0, Loki's push or OTLP over HTTP. The usual path is added to a base URL.
     #[arg(long, value_name = "URL", conflicts_with = "output")]
     pub(crate) to: Option<reqwest::Url>,
     /// Header for the receiver, such as `X-Scope-OrgID: team-a`. Repeatable.
@@ -156,8 +156,8 @@ fn signals(flags: &ExportFlags) -> Result<Vec<(Signal, PathBuf)>, Error> {
             wrong("takes no --match, because each signal has its own language; name one signal")
         }
         (_, None) if flags.output == Path::new(STANDARD_OUTPUT) => wrong("needs a directory in --output, or --to"),
-        (_, Some(url)) if url.path() != "/" => {
-            wrong("needs a --to without a path, because each signal has its own path")
+        (_, Some(url)) if receiver::is_endpoint(url) => {
+            wrong("needs a base URL in --to, because each signal has its own path")
         }
         (ExportSignal::All, _) => {
             let names = [(Signal::Metrics, "metrics.om"), (Signal::Logs, "logs.jsonl"), (Signal::Traces, "traces")];

@@ -1,5 +1,6 @@
-//! Parts that `trine export` and `trine import` share: the progress bar, the saved position, readers, and remote write 2.0.
+//! Parts that `trine export` and `trine import` share: the progress bar, the saved position, readers, and request bodies.
 pub(crate) mod bar;
+pub(crate) mod body;
 pub(crate) mod checkpoint;
 pub(crate) mod logs;
 pub(crate) mod remote_read;

@@ -3,26 +3,23 @@ use std::fs::File;
 use std::io::{IsTerminal, Write, stdout};
 use std::path::{Path, PathBuf};
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
-use prost::Message;
-use trine_protocol::text::plural::counted;
-
 use super::STANDARD_OUTPUT;
 use super::receiver::Receiver;
 use crate::error::{Error, io};
 use crate::export::ExportFlags;
+use crate::transfer::body::{Body, Format};
 
 pub(super) enum Destination {
     Output,
     Files { dir: PathBuf, count: u32 },
-    Receiver(Receiver),
+    Receiver(Box<Receiver>),
 }
 
 impl Destination {
     /// A directory keeps its first `count` files.
     pub(super) fn open(flags: &ExportFlags, output: &Path, count: u32) -> Result<Self, Error> {
         match &flags.to {
-            Some(url) => Receiver::new(url.clone(), "/v1/traces", &flags.to_header).map(Self::Receiver),
+            Some(url) => Ok(Self::Receiver(Box::new(Receiver::new(flags, url, Format::Spans)?))),
             None if output != Path::new(STANDARD_OUTPUT) => Self::files(output, count),
             None if stdout().is_terminal() => Err(Error::Export("OTLP is binary; use --output, --to or a pipe".into())),
             None => Ok(Self::Output),
@@ -38,8 +35,8 @@ impl Destination {
         Ok(Self::Files { dir: dir.to_owned(), count })
     }
 
-    /// Writes one encoded export.
-    pub(super) async fn write(&mut self, batch: Vec<u8>) -> Result<(), Error> {
+    /// Writes one encoded export with so many spans.
+    pub(super) async fn write(&mut self, batch: Vec<u8>, spans: u64) -> Result<(), Error> {
         match self {
             _ if batch.is_empty() => Ok(()),
             Self::Output => stdout().write_all(&batch).map_err(io("write to standard output")),
@@ -49,17 +46,7 @@ impl Destination {
                 let write = |mut file: File| file.write_all(&batch).and_then(|()| file.sync_all());
                 File::create(&path).and_then(write).map_err(io(format!("write {}", path.display())))
             }
-            Self::Receiver(receiver) => {
-                let answer = receiver.send("application/x-protobuf", batch.into()).await?;
-                let partial = ExportTraceServiceResponse::decode(answer).ok().and_then(|answer| answer.partial_success);
-                partial.filter(|partial| partial.rejected_spans > 0).map_or(Ok(()), |partial| {
-                    Err(receiver.failed(&format!(
-                        "refused {}: {}",
-                        counted(partial.rejected_spans, "span[s]"),
-                        partial.error_message
-                    )))
-                })
-            }
+            Self::Receiver(receiver) => receiver.send(Body::new(Format::Spans, batch, spans)).await.map(drop),
         }
     }
 

@@ -22,6 +22,7 @@ use super::{Range, selectors};
 use crate::error::Error;
 use crate::export::ExportFlags;
 use crate::transfer::bar::{Bar, Done};
+use crate::transfer::body::Format;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Most bytes of an answer after decompression.
@@ -43,7 +44,7 @@ struct Position {
 /// Sends the samples that match to `url`. Returns lines with their number.
 pub(super) async fn export(source: &Source, flags: &ExportFlags, url: &Url, job: &mut Job) -> Result<String, Error> {
     let (selectors, range) = (selectors(&flags.selectors)?, job.range());
-    let receiver = Receiver::new(url.clone(), "/api/v1/write", &flags.to_header)?;
+    let receiver = Receiver::new(flags, url, Format::Samples)?;
     let first = Position { start_ms: range.start_ms, name: String::new(), sent: Sent::default() };
     let Position { mut start_ms, name: mut last_name, sent } = job.position().unwrap_or(first);
     let bar = Bar::new("metrics", Done { share: range.share_before(start_ms), facts: sent.samples });

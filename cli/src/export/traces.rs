@@ -22,7 +22,7 @@ use crate::transfer::traces::{Listed, Lookup, Order, Search, Window, Windows, ms
 /// Traces that are read at a time.
 const READS: usize = 4;
 const TRACE_BYTES_MAX: usize = 1 << 30;
-/// Most bytes of a request, unless one trace has more. Receivers often refuse more than 4 MiB.
+/// Max bytes of a file, unless one trace has more. Receivers often refuse more than 4 MiB.
 const BATCH_BYTES: usize = 3 << 20;
 /// Time for which a request to a busy server is retried.
 const RETRY: Duration = Duration::from_secs(30);
@@ -61,6 +61,7 @@ pub(super) async fn export(flags: &ExportFlags, output: &Path, job: &mut Job) ->
     let mut queue = Queue::default();
     let bar = Bar::new("traces", position.done(range));
     let mut batch = Vec::new();
+    let mut batch_spans = 0;
     while let Some(window) = windows.next(&mut search).await? {
         if let Some(flaw) = window.flaw {
             return Err(unread(window.range, flaw));
@@ -81,7 +82,7 @@ pub(super) async fn export(flags: &ExportFlags, output: &Path, job: &mut Job) ->
             loop {
                 let bytes = prost::encoding::bytes::encoded_len_repeated(1, &trace.groups);
                 if !batch.is_empty() && batch.len() + bytes > BATCH_BYTES {
-                    destination.write(std::mem::take(&mut batch)).await?;
+                    destination.write(std::mem::take(&mut batch), std::mem::take(&mut batch_spans)).await?;
                     position.batches += 1;
                     // A position lies between two traces, so an interrupted trace begins again.
                     if spans == 0 {
@@ -90,6 +91,7 @@ pub(super) async fn export(flags: &ExportFlags, output: &Path, job: &mut Job) ->
                 }
                 prost::encoding::bytes::encode_repeated(1, &trace.groups, &mut batch);
                 spans += trace.spans.len() as u64;
+                batch_spans += trace.spans.len() as u64;
                 has_older_spans |= trace.spans.iter().any(|span| span.start_ns < listed.start_ns);
                 let next = lookup.next_slice(&listed.id, &mut slices, BATCH_BYTES).await.map_err(failed)?;
                 let Some(next) = next else { break };
@@ -104,7 +106,7 @@ pub(super) async fn export(flags: &ExportFlags, output: &Path, job: &mut Job) ->
             bar.show(position.done(range), "spans");
         }
     }
-    destination.write(batch).await?;
+    destination.write(batch, batch_spans).await?;
     destination.finish()?;
     Ok(format!("exported {} with {}\n", counted(position.traces, "trace[s]"), counted(position.spans, "span[s]")))
 }

@@ -13,6 +13,7 @@ use super::tally::{LeftOut, Place, Position, Seen, Signal, Tally};
 use super::upload::{Refused, Upload};
 use crate::error::Error;
 use crate::transfer::bar::{Bar, Done};
+use crate::transfer::body::TOO_LARGE_ADVICE;
 use crate::transfer::remote_write::Metadata;
 use crate::transfer::{DAY_MS, Range, day_of};
 
@@ -344,7 +345,11 @@ impl Intake {
         let refused = step(upload, signal, &self.bar)?;
         let tally = &mut self.position.tally;
         tally.exemplars -= refused.exemplars;
-        tally.facts[signal as usize] = tally.facts[signal as usize].saturating_sub(refused.facts + refused.hidden);
+        let lost = refused.facts + refused.hidden + refused.too_large;
+        tally.facts[signal as usize] = tally.facts[signal as usize].saturating_sub(lost);
+        if refused.too_large > 0 {
+            tally.miss(refused.too_large, &format!("{} too large for one request; {TOO_LARGE_ADVICE}", signal.unit()));
+        }
         if refused.hidden > 0 {
             let reason = match signal {
                 Signal::Metrics => {

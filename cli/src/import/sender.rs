@@ -7,13 +7,13 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
-use trine_protocol::text::columns::printable;
 
 use super::pace::Pace;
-use crate::client::{Client, Failure, retry_after};
+use crate::client::{Client, Failure, quoted, retry_after};
 use crate::error::{Error, io, root_cause};
 use crate::import::ImportFlags;
 use crate::transfer::bar::Bar;
+use crate::transfer::body::Body;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for which a request is repeated.
@@ -21,19 +21,10 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Statuses with which the cluster refuses facts for good. The import goes on after them.
 const ABOUT_FACTS: [u16; 4] = [400, 409, 413, 422];
-/// Characters of an answer that a message quotes.
-const QUOTED_CHARS_MAX: usize = 500;
-
-pub(super) struct Request {
-    pub(super) path: &'static str,
-    pub(super) headers: &'static [(&'static str, &'static str)],
-    pub(super) body: Bytes,
-    pub(super) facts: u64,
-}
 
 /// A request on its way. The next one is built meanwhile.
 pub(super) struct Sent {
-    pub(super) request: Request,
+    pub(super) request: Body,
     started: Instant,
     /// The outcome of the running try, and its duration.
     outcome: JoinHandle<(Result<Reply, reqwest::Error>, Duration)>,
@@ -48,8 +39,7 @@ pub(super) struct Reply {
 impl Reply {
     /// The start of the body in one line.
     pub(super) fn text(&self) -> String {
-        let start: String = String::from_utf8_lossy(&self.body).trim().chars().take(QUOTED_CHARS_MAX).collect();
-        printable(&start.replace('\n', "; "))
+        quoted(String::from_utf8_lossy(&self.body).trim().replace('\n', "; ").as_bytes())
     }
 }
 
@@ -83,10 +73,10 @@ impl Sender {
     }
 
     /// Starts a try once the pace allows it.
-    pub(super) fn start(&self, request: Request) -> Sent {
+    pub(super) fn start(&self, request: Body) -> Sent {
         std::thread::sleep(self.rested_at.saturating_duration_since(Instant::now()));
-        let post = self.client.request(Method::POST, request.path).body(request.body.clone());
-        let post = request.headers.iter().fold(post, |post, (name, value)| post.header(*name, *value));
+        let post = self.client.request(Method::POST, request.format.path()).body(request.bytes.clone());
+        let post = request.format.headers().iter().fold(post, |post, (name, value)| post.header(*name, *value));
         let started = Instant::now();
         Sent { request, started, outcome: self.runtime.spawn(async move { (try_once(post).await, started.elapsed()) }) }
     }

@@ -9,17 +9,15 @@ use trine_store::codec::put_uvarint;
 
 use super::deleted::OpenDeletions;
 use super::retention::Retention;
-use super::sender::{Reply, Request, Sender, Sent};
+use super::sender::{Reply, Sender, Sent};
 use super::shadowed::StoredSamples;
 use super::tally::Signal;
 use crate::error::Error;
 use crate::moment::now_ms;
 use crate::transfer::bar::Bar;
+use crate::transfer::body::{Bodies, Body, FULL_BYTES, Format};
 use crate::transfer::checkpoint::Checkpoint;
-use crate::transfer::remote_write::{self, Counts, WriteBatch};
-
-/// Size before compression at which a request is sent.
-const REQUEST_BYTES: usize = 1 << 20;
+use crate::transfer::remote_write::{Counts, WriteBatch};
 
 type Pairs = BTreeMap<String, String>;
 
@@ -34,8 +32,10 @@ pub(super) struct Upload {
     /// Facts of the next request that no query will show.
     pub(super) hidden: u64,
     sender: Sender,
-    /// The request whose answer is not counted yet, and the numbers of its exemplars and of its hidden facts.
-    sent: Option<(Sent, u64, u64)>,
+    /// The request whose answer is not counted yet, and the number of the hidden facts in it and in `rest`.
+    sent: Option<(Sent, u64)>,
+    /// The other parts of that request, if it was too large.
+    rest: Bodies,
     retention: Retention,
     /// By signal: older facts would expire before they arrive.
     horizons_ms: [i64; 3],
@@ -48,6 +48,8 @@ pub(super) struct Refused {
     pub(super) exemplars: u64,
     /// Further facts, which it has acknowledged and does not show.
     pub(super) hidden: u64,
+    /// Further facts, of which each one alone is too large for the cluster or its proxy.
+    pub(super) too_large: u64,
     /// The cluster's words.
     pub(super) text: String,
 }
@@ -66,6 +68,7 @@ impl Upload {
             hidden: 0,
             sender,
             sent: None,
+            rest: Bodies::default(),
             retention,
             horizons_ms,
         }
@@ -77,22 +80,21 @@ impl Upload {
 
     /// Whether the request is to be sent at the next place. Only one signal has facts at a time.
     pub(super) fn is_full(&self) -> bool {
-        self.samples.bytes() + self.lines.bytes + self.spans.body.len() >= REQUEST_BYTES
+        self.samples.bytes() + self.lines.bytes + self.spans.body.len() >= FULL_BYTES
             || self.samples.counts().samples + self.lines.count + self.spans.count >= self.sender.request_facts()
     }
 
     /// Whether the samples cannot wait for the next place.
     pub(super) fn is_overfull(&self) -> bool {
-        self.samples.bytes() >= 4 * REQUEST_BYTES
+        self.samples.bytes() >= 4 * FULL_BYTES
     }
 
     /// Starts to send the facts of a signal, if there are any. Returns the outcome of the request before.
     pub(super) fn start(&mut self, signal: Signal, bar: &Bar) -> Result<Refused, Error> {
-        let exemplars = self.samples.counts().exemplars;
         let next = self.take_request(signal)?;
         let refused = self.finish(signal, bar)?;
         if let (Signal::Metrics, Some(request), Some(stored)) = (signal, &next, &self.stored) {
-            match self.sender.wait_for(stored.shadowed(&request.body)) {
+            match self.sender.wait_for(stored.shadowed(&request.bytes)) {
                 Ok(count) => self.hidden = count,
                 Err(failure) => {
                     self.stored = None;
@@ -100,56 +102,75 @@ impl Upload {
                 }
             }
         }
-        self.sent = next.map(|request| (self.sender.start(request), exemplars, std::mem::take(&mut self.hidden)));
+        if let Some(request) = next {
+            self.rest.push(request);
+        }
+        self.sent = self.rest.pop().map(|first| (self.sender.start(first), std::mem::take(&mut self.hidden)));
         Ok(refused)
     }
 
     /// Waits for the outcome of the last request.
     pub(super) fn finish(&mut self, signal: Signal, bar: &Bar) -> Result<Refused, Error> {
         let mut refused = Refused::default();
-        if let Some((sent, exemplars, hidden)) = self.sent.take() {
-            let facts = sent.request.facts;
-            let reply = self.sender.finish(sent, bar)?;
-            match signal {
-                Signal::Metrics => refused = refused_samples(&reply, Counts { samples: facts, exemplars }),
-                Signal::Logs if reply.status.is_success() => {}
-                Signal::Logs => {
-                    refused.facts = refused_lines(&reply.body).unwrap_or(facts).min(facts);
-                    refused.text = reply.text();
+        if let Some((first, hidden)) = self.sent.take() {
+            let mut next = Some(first);
+            while let Some(sent) = next {
+                let request = sent.request.clone();
+                let reply = self.sender.finish(sent, bar)?;
+                if reply.status != StatusCode::PAYLOAD_TOO_LARGE {
+                    refused.add(refusal(signal, &request, &reply));
+                } else if !self.rest.halve(&request) {
+                    refused.too_large += request.facts;
+                    refused.exemplars += request.exemplars;
                 }
-                Signal::Traces => refused = refused_spans(&reply, facts),
+                next = self.rest.pop().map(|part| self.sender.start(part));
             }
             // The cluster refuses another value for the newest sample of a series, which must not count twice.
-            refused.hidden = hidden.saturating_sub(refused.facts);
+            refused.hidden = hidden.saturating_sub(refused.facts + refused.too_large);
         }
         self.horizons_ms = self.retention.horizons_ms(now_ms());
         Ok(refused)
     }
 
-    fn take_request(&mut self, signal: Signal) -> Result<Option<Request>, Error> {
+    fn take_request(&mut self, signal: Signal) -> Result<Option<Body>, Error> {
         Ok(Some(match signal {
             Signal::Metrics if self.samples.counts().samples > 0 => {
-                let (body, counts) =
-                    self.samples.take().map_err(|e| Error::Import(format!("compress a request: {e}")))?;
-                Request {
-                    path: "/api/v1/write",
-                    headers: &remote_write::HEADERS,
-                    body: body.into(),
-                    facts: counts.samples,
-                }
+                Body::of_samples(self.samples.take().map_err(|e| Error::Import(format!("compress a request: {e}")))?)
             }
             Signal::Logs if self.lines.count > 0 => {
                 let lines = std::mem::take(&mut self.lines);
-                let headers = &[("content-type", "application/json")];
-                Request { path: "/loki/api/v1/push", headers, body: lines.body().into(), facts: lines.count }
+                Body::new(Format::Lines, lines.body(), lines.count)
             }
             Signal::Traces if self.spans.count > 0 => {
                 let SpanBatch { body, count } = std::mem::take(&mut self.spans);
-                let headers = &[("content-type", "application/x-protobuf")];
-                Request { path: "/v1/traces", headers, body: body.into(), facts: count }
+                Body::new(Format::Spans, body, count)
             }
             _ => return Ok(None),
         }))
+    }
+}
+
+impl Refused {
+    /// Adds the refusal of another part. The first reason stays.
+    fn add(&mut self, part: Self) {
+        if self.facts == 0 {
+            self.text = part.text;
+        }
+        self.facts += part.facts;
+        self.exemplars += part.exemplars;
+    }
+}
+
+fn refusal(signal: Signal, request: &Body, reply: &Reply) -> Refused {
+    let Body { facts, exemplars, .. } = *request;
+    match signal {
+        Signal::Metrics => refused_samples(reply, Counts { samples: facts, exemplars }),
+        Signal::Logs if reply.status.is_success() => Refused::default(),
+        Signal::Logs => {
+            let facts = refused_lines(&reply.body).unwrap_or(facts).min(facts);
+            Refused { facts, text: reply.text(), ..Refused::default() }
+        }
+        Signal::Traces => refused_spans(reply, facts),
     }
 }
 
@@ -157,7 +178,12 @@ fn refused_samples(reply: &Reply, sent: Counts) -> Refused {
     // With 202 the cluster drops the samples of a replica that is not elected, and counts them as written all the same.
     let written = Counts::written(&reply.headers).filter(|_| reply.status != StatusCode::ACCEPTED).unwrap_or_default();
     let facts = sent.samples.saturating_sub(written.samples);
-    Refused { facts, exemplars: sent.exemplars.saturating_sub(written.exemplars), hidden: 0, text: reply.text() }
+    Refused {
+        facts,
+        exemplars: sent.exemplars.saturating_sub(written.exemplars),
+        text: reply.text(),
+        ..Refused::default()
+    }
 }
 
 /// The count in the last line of a refusal, such as `2 of 7 entries rejected`. Loki's protocol has no other place for it.
@@ -168,15 +194,14 @@ fn refused_lines(body: &[u8]) -> Option<u64> {
 
 fn refused_spans(reply: &Reply, sent: u64) -> Refused {
     if !reply.status.is_success() {
-        return Refused { facts: sent, exemplars: 0, hidden: 0, text: reply.text() };
+        return Refused { facts: sent, text: reply.text(), ..Refused::default() };
     }
     let answer = ExportTraceServiceResponse::decode(reply.body.clone()).unwrap_or_default();
     let partial = answer.partial_success.unwrap_or_default();
     Refused {
         facts: partial.rejected_spans.unsigned_abs().min(sent),
-        exemplars: 0,
-        hidden: 0,
         text: partial.error_message,
+        ..Refused::default()
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod blocks;
 pub(crate) mod data;
 pub(crate) mod gate;
 mod peers;
+mod proxies;
 pub(crate) mod refusals;
 mod round_trip;
 

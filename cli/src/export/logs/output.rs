@@ -3,28 +3,26 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use jiff::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::super::partial::Partial;
 use super::super::receiver::Receiver;
 use super::Position;
 use crate::error::{Error, io};
 use crate::export::ExportFlags;
-use crate::transfer::logs::page::Page;
-
-/// Most bytes of a push, unless one line has more. Loki's agents send as much.
-const PUSH_BYTES: usize = 1 << 20;
+use crate::transfer::body::{Body, Format};
+use crate::transfer::logs::page::{Entry, Page, Stream};
 
 pub(super) enum Output {
     Lines { out: BufWriter<Box<dyn Write>>, file: Partial },
-    Push(Receiver),
+    Push(Box<Receiver>),
 }
 
 impl Output {
     /// Returns the position from which the output continues, too.
     pub(super) fn open(flags: &ExportFlags, path: &Path, saved: Option<Position>) -> Result<(Self, Position), Error> {
         if let Some(url) = &flags.to {
-            let receiver = Receiver::new(url.clone(), "/loki/api/v1/push", &flags.to_header)?;
+            let receiver = Box::new(Receiver::new(flags, url, Format::Lines)?);
             return Ok((Self::Push(receiver), saved.unwrap_or_default()));
         }
         let (file, position) = Partial::open(path, saved, |position| position.bytes)?;
@@ -41,7 +39,8 @@ impl Output {
     pub(super) async fn write(&mut self, page: &Page) -> Result<(), Error> {
         match self {
             Self::Lines { out, .. } => write_lines(out, page).map_err(io("write the lines")),
-            Self::Push(receiver) => push(receiver, page).await,
+            Self::Push(_) if page.len() == 0 => Ok(()),
+            Self::Push(receiver) => receiver.send(push(page)).await.map(drop),
         }
     }
 
@@ -64,42 +63,9 @@ fn write_lines(out: &mut impl Write, page: &Page) -> std::io::Result<()> {
     Ok(())
 }
 
-async fn push(receiver: &Receiver, page: &Page) -> Result<(), Error> {
-    let mut body = Body::default();
-    for stream in &page.streams {
-        let labels = json!(stream.labels).to_string();
-        let mut is_open = false;
-        for entry in &stream.entries {
-            let value = json!([entry.time_ns.to_string(), entry.line, entry.more.metadata]).to_string();
-            if body.0.len() + labels.len() + value.len() > PUSH_BYTES {
-                std::mem::take(&mut body).send(receiver).await?;
-                is_open = false;
-            }
-            body.add((!is_open).then_some(&labels), &value);
-            is_open = true;
-        }
-    }
-    body.send(receiver).await
-}
-
-/// A push in JSON, without the brackets at its end.
-#[derive(Default)]
-struct Body(String);
-
-impl Body {
-    /// Adds a line to a new stream with `labels`, or else to the last stream.
-    fn add(&mut self, labels: Option<&String>, value: &str) {
-        let before = if self.0.is_empty() { r#"{"streams":["# } else { "]}," };
-        match labels {
-            Some(labels) => self.0.extend([before, r#"{"stream":"#, labels, r#","values":["#, value]),
-            None => self.0.extend([",", value]),
-        }
-    }
-
-    async fn send(self, receiver: &Receiver) -> Result<(), Error> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        receiver.send("application/json", (self.0 + "]}]}").into()).await.map(drop)
-    }
+fn push(page: &Page) -> Body {
+    let value = |entry: &Entry| json!([entry.time_ns.to_string(), entry.line, entry.more.metadata]);
+    let stream = |stream: &Stream| json!({"stream": stream.labels, "values": stream.entries.iter().map(value).collect::<Value>()});
+    let streams: Value = page.streams.iter().filter(|stream| !stream.entries.is_empty()).map(stream).collect();
+    Body::new(Format::Lines, json!({"streams": streams}).to_string().into(), page.len() as u64)
 }

@@ -9,10 +9,8 @@ use super::super::receiver::Receiver;
 use super::super::series::Labels;
 use super::super::wire::{HistogramTime, SampleTime, TimeSeries};
 use crate::error::Error;
-use crate::transfer::remote_write::{Counts, HEADERS, Metadata, WriteBatch};
-
-/// Size before compression at which a request is sent.
-const REQUEST_BYTES: usize = 1 << 20;
+use crate::transfer::body::{Body, FULL_BYTES};
+use crate::transfer::remote_write::{Metadata, WriteBatch};
 
 /// Counts of an export.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -126,20 +124,9 @@ impl Sender {
         if counts.samples == 0 {
             return Ok(self.sent);
         }
-        let (headers, _) = self.receiver.send_with(&HEADERS, body.into()).await?;
-        // A receiver of version 1.0 may take the request for an empty one, and answer with success.
-        let unconfirmed =
-            "did not confirm the samples, so it does not speak remote write 2.0; export to a file instead";
-        let written = Counts::written(&headers).ok_or_else(|| self.receiver.failed(unconfirmed))?;
-        if written.samples < counts.samples {
-            return Err(self.receiver.failed(&format!(
-                "wrote only {} of {}",
-                written.samples,
-                counted(counts.samples, "sample[s]")
-            )));
-        }
-        self.sent.exemplars += written.exemplars.min(counts.exemplars);
-        self.sent.dropped += counts.exemplars.saturating_sub(written.exemplars);
+        let kept = self.receiver.send(Body::of_samples((body, counts))).await?;
+        self.sent.exemplars += kept;
+        self.sent.dropped += counts.exemplars.saturating_sub(kept);
         Ok(self.sent)
     }
 
@@ -150,7 +137,7 @@ impl Sender {
     }
 
     async fn add(&mut self, sample: Sample<'_>) -> Result<(), Error> {
-        if self.batch.bytes() >= REQUEST_BYTES {
+        if self.batch.bytes() >= FULL_BYTES {
             self.flush().await?;
         }
         match sample {
