@@ -33,6 +33,9 @@ pub(crate) enum Failure {
     Silent { url: String, flag: &'static str, cause: String },
     #[error("{url} answered {status}: {text}")]
     Refused { url: String, status: StatusCode, text: String },
+    /// A refusal for load, which the size of the request may have caused. Only [`remote::Remote::hasty`] leads to it.
+    #[error("{url} answered {status}: {text}")]
+    Busy { url: String, status: StatusCode, text: String },
     #[error("the answer of {url} has an unknown form: {cause}")]
     Unreadable { url: String, cause: String },
     #[error("the answer of {url} is incomplete: {cause}")]
@@ -43,7 +46,7 @@ impl Failure {
     /// Whether the same request may work later.
     pub(crate) fn is_temporary(&self) -> bool {
         match self {
-            Self::Silent { .. } => true,
+            Self::Silent { .. } | Self::Busy { .. } => true,
             Self::Refused { status, .. } => [429, 502, 503, 504].contains(&status.as_u16()),
             Self::Unreadable { .. } | Self::Incomplete { .. } => false,
         }
@@ -54,7 +57,7 @@ impl Failure {
         match self {
             Self::Silent { .. } => false,
             Self::Refused { status, .. } => [400, 413, 422, 500, 504].contains(&status.as_u16()),
-            Self::Unreadable { .. } | Self::Incomplete { .. } => true,
+            Self::Busy { .. } | Self::Unreadable { .. } | Self::Incomplete { .. } => true,
         }
     }
 

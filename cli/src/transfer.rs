@@ -12,6 +12,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+use crate::client::Failure;
+use crate::client::remote::Remote;
 use crate::moment::utc;
 
 /// Flags for work that continues after an interruption.
@@ -51,6 +53,11 @@ impl Range {
         (start_ms <= end_ms).then_some(Self { start_ms, end_ms })
     }
 
+    /// The range with a margin on both sides.
+    pub(crate) fn widened(self, margin_ms: i64) -> Self {
+        Self { start_ms: self.start_ms.saturating_sub(margin_ms), end_ms: self.end_ms.saturating_add(margin_ms) }
+    }
+
     /// Its part of each day in UTC, oldest first.
     pub(crate) fn days(self) -> impl Iterator<Item = Self> {
         let from = move |start_ms| self.overlap(Self { start_ms, end_ms: day_of(start_ms).saturating_add(DAY_MS - 1) });
@@ -67,6 +74,21 @@ impl Range {
     pub(crate) fn share_before(self, time_ms: i64) -> f64 {
         ((time_ms as f64 - self.start_ms as f64) / (self.end_ms as f64 - self.start_ms as f64 + 1.0)).clamp(0.0, 1.0)
     }
+}
+
+/// Asks a server for a range, or for its halves if the server refuses that.
+pub(crate) async fn in_parts(
+    server: &Remote,
+    range: Range,
+    mut ask: impl AsyncFnMut(Remote, Range) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut left = vec![range];
+    while let Some(part) = left.pop() {
+        if let Err(failure) = ask(server.hasty(part.halves().is_some()), part).await {
+            left.extend(part.halves().filter(|_| failure.wants_less()).ok_or(failure)?);
+        }
+    }
+    Ok(())
 }
 
 /// The start of the day in UTC that has a time.

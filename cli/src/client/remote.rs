@@ -30,6 +30,12 @@ const WAIT_MIN: Duration = Duration::from_millis(100);
 const WAIT_MAX: Duration = Duration::from_secs(16);
 /// Wait from which the user is told the reason.
 const WAIT_NOTED: Duration = Duration::from_secs(3);
+/// Tries of a request that can be made smaller, while the server is busy.
+const HASTY_TRIES: u32 = 3;
+/// A server that asks for a longer wait than this is throttling, whatever the size of the request.
+const HASTY_WAIT_MAX: Duration = Duration::from_secs(1);
+/// Start of the warnings with which Loki only names its query engine.
+const ENGINE_WARNING: &str = "Query was executed using the ";
 /// Bytes of a refusal that are read.
 const REFUSAL_BYTES_MAX: usize = 64 << 10;
 /// Length from which a word in a header is taken for a secret.
@@ -37,7 +43,13 @@ const SECRET_BYTES_MIN: usize = 7;
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Remote(Arc<Server>);
+pub(crate) struct Remote {
+    server: Arc<Server>,
+    /// Whether a busy server ends a request with [`Failure::Busy`].
+    is_hasty: bool,
+    /// Parts of the warnings that do not mean missing data.
+    harmless: Arc<[String]>,
+}
 
 struct Server {
     http: reqwest::Client,
@@ -75,6 +87,10 @@ impl Server {
 }
 
 impl Remote {
+    fn new(server: Server) -> Self {
+        Self { server: Arc::new(server), is_hasty: false, harmless: Arc::new([]) }
+    }
+
     /// The old system at the URL of `flag`. It gets none of the credentials for the cluster.
     pub(crate) fn old(flag: &'static str, url: &str, access: &Access, retry_for: Duration) -> Result<Self, Error> {
         let prefix = access.prefix;
@@ -96,7 +112,7 @@ impl Remote {
         let words = values.filter_map(|(_, value)| value.to_str().ok()).flat_map(str::split_whitespace);
         server.secrets = words.filter(|word| word.len() >= SECRET_BYTES_MIN).map(str::to_owned).chain(token).collect();
         server.prefix = Some(prefix);
-        Ok(Self(Arc::new(server)))
+        Ok(Self::new(server))
     }
 
     /// The node that `--url` names. Its queries fail unless every shard answers.
@@ -109,17 +125,44 @@ impl Remote {
             let value = tenant.parse().map_err(|_| Error::Usage("--tenant has control characters".into()))?;
             server.headers.insert(TENANT_HEADER, value);
         }
-        Ok(Self(Arc::new(server)))
+        Ok(Self::new(server))
+    }
+
+    /// The same server for a request that the caller `can_shrink`, which then does not wait for an old system that is busy.
+    ///
+    /// Servers answer 429, 502 or 503 both in an outage and to a query that overflows their queue, memory or time. Only the
+    /// smallest request tells these apart.
+    pub(crate) fn hasty(&self, can_shrink: bool) -> Self {
+        Self { is_hasty: can_shrink && !self.is_cluster(), ..self.clone() }
+    }
+
+    /// The same server, whose warnings with one of these texts are harmless.
+    pub(crate) fn allowing(self, warnings: &[String]) -> Self {
+        Self { harmless: warnings.into(), ..self }
+    }
+
+    /// Fails if a warning of an old system may mean that its answer lacks data.
+    pub(crate) fn check_warnings<'a>(&self, warnings: impl IntoIterator<Item = &'a String>) -> Result<(), Failure> {
+        let Some(prefix) = self.server.prefix else { return Ok(()) };
+        let is_harmless = |warning: &str| {
+            warning.starts_with(ENGINE_WARNING) || self.harmless.iter().any(|part| warning.contains(part.as_str()))
+        };
+        match warnings.into_iter().find(|warning| !is_harmless(warning)) {
+            Some(warning) => Err(self.incomplete(format_args!(
+                "{warning}; if this warning is harmless, give a part of it in {prefix}-allow-warning"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// The base URL as messages show it.
     pub(crate) fn url(&self) -> &str {
-        &self.0.shown
+        &self.server.shown
     }
 
     /// Whether this is the cluster, whose answers are complete even if they have warnings.
     pub(crate) fn is_cluster(&self) -> bool {
-        self.0.prefix.is_none()
+        self.server.prefix.is_none()
     }
 
     /// Fails if the server says that it is not Trine. The default of `--url` is also the usual address of Prometheus.
@@ -142,8 +185,10 @@ impl Remote {
 
     /// Fails if the old system is the same tenant at the same URL.
     pub(crate) fn check_differs_from(&self, trine: &Self) -> Result<(), Error> {
-        if self.url() == trine.url() && self.0.headers.get(TENANT_HEADER) == trine.0.headers.get(TENANT_HEADER) {
-            return Err(Error::Usage(format!("{} and --url are equal; give Trine's with --url", self.0.flag)));
+        if self.url() == trine.url()
+            && self.server.headers.get(TENANT_HEADER) == trine.server.headers.get(TENANT_HEADER)
+        {
+            return Err(Error::Usage(format!("{} and --url are equal; give Trine's with --url", self.server.flag)));
         }
         Ok(())
     }
@@ -157,7 +202,7 @@ impl Remote {
     }
 
     fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        self.0.http.request(method, format!("{}{path}", self.0.base)).headers(self.0.headers.clone())
+        self.server.http.request(method, format!("{}{path}", self.server.base)).headers(self.server.headers.clone())
     }
 
     /// Reads a whole successful answer of up to `bytes_max` bytes.
@@ -191,17 +236,24 @@ impl Remote {
         let mut backoff = WAIT_MIN;
         let mut has_erred = false;
         let mut is_noted = false;
+        let mut tries = 0;
         loop {
             let started = Instant::now();
             let (failure, asked) = match self.try_once(request).await {
                 Ok(reply) => return Ok((reply, started)),
                 Err(failed) => failed,
             };
-            let left = self.0.retry_for.saturating_sub(first.elapsed());
+            tries += 1;
+            let is_throttled = asked.is_some_and(|wait| wait > HASTY_WAIT_MAX);
+            let asks_for_less = self.is_hasty && (started.elapsed() >= SLOW || (tries >= HASTY_TRIES && !is_throttled));
+            let left = self.server.retry_for.saturating_sub(first.elapsed());
             let tries_again = match &failure {
                 // A server that has never answered most likely has another address.
-                Failure::Silent { .. } => self.0.has_answered.load(Ordering::Relaxed) && !left.is_zero(),
-                Failure::Refused { status, .. } => match status.as_u16() {
+                Failure::Silent { .. } => self.server.has_answered.load(Ordering::Relaxed) && !left.is_zero(),
+                Failure::Refused { url, status, text } => match status.as_u16() {
+                    429 | 502 | 503 if asks_for_less || (self.is_hasty && !is_throttled && left.is_zero()) => {
+                        return Err(Failure::Busy { url: url.clone(), status: *status, text: text.clone() });
+                    }
                     429 | 502 | 503 => !left.is_zero(),
                     500 | 504 => started.elapsed() < SLOW && !std::mem::replace(&mut has_erred, true),
                     _ => false,
@@ -223,7 +275,7 @@ impl Remote {
     /// A failure comes with the wait that the server asks for.
     async fn try_once(&self, request: &RequestBuilder) -> Result<Response, (Failure, Option<Duration>)> {
         let url = || self.url().to_owned();
-        let silent = |cause| (Failure::Silent { url: url(), flag: self.0.flag, cause }, None);
+        let silent = |cause| (Failure::Silent { url: url(), flag: self.server.flag, cause }, None);
         let request = request.try_clone().ok_or_else(|| silent("the request is not valid".to_owned()))?;
         let started = Instant::now();
         let mut reply = match request.send().await {
@@ -232,7 +284,7 @@ impl Remote {
             Err(error) if started.elapsed() >= SLOW && !error.is_connect() => return Err((self.lost(error), None)),
             Err(error) => return Err(silent(self.with_tls_advice(root_cause(&error.without_url())))),
         };
-        self.0.has_answered.store(true, Ordering::Relaxed);
+        self.server.has_answered.store(true, Ordering::Relaxed);
         match reply.status() {
             StatusCode::PARTIAL_CONTENT => Err((self.incomplete("it has the status 206"), None)),
             status if status.is_success() => Ok(reply),
@@ -245,13 +297,13 @@ impl Remote {
     }
 
     fn advice(&self, status: StatusCode) -> String {
-        match (status.as_u16(), self.0.prefix) {
-            (300..=399, _) => format!("; redirects are not followed, so give the final URL in {}", self.0.flag),
+        match (status.as_u16(), self.server.prefix) {
+            (300..=399, _) => format!("; redirects are not followed, so give the final URL in {}", self.server.flag),
             (401 | 403, Some(prefix)) => format!("; check {prefix}-tenant, {prefix}-token-file and {prefix}-header"),
-            (404, Some(_)) if self.0.flag.ends_with("prometheus") => {
-                format!("; check {}; the URL of a Mimir ends in /prometheus", self.0.flag)
+            (404, Some(_)) if self.server.flag.ends_with("prometheus") => {
+                format!("; check {}; the URL of a Mimir ends in /prometheus", self.server.flag)
             }
-            (404, Some(_)) => format!("; check that {} is the base URL of that system", self.0.flag),
+            (404, Some(_)) => format!("; check that {} is the base URL of that system", self.server.flag),
             _ => String::new(),
         }
     }
@@ -263,7 +315,7 @@ impl Remote {
         {
             format!(
                 "{cause}; give a client certificate that the server trusts with {}-certificate-file",
-                self.0.prefix.unwrap_or("-")
+                self.server.prefix.unwrap_or("-")
             )
         } else if cause.contains("InvalidContentType") {
             format!("{cause}; the port has no TLS, so try http://")
@@ -274,6 +326,6 @@ impl Remote {
 
     /// The start of a server's text without the credentials, which some gateways echo.
     fn quote(&self, text: String) -> String {
-        quoted(self.0.secrets.iter().fold(text, |text, secret| text.replace(secret, "<secret>")).as_bytes())
+        quoted(self.server.secrets.iter().fold(text, |text, secret| text.replace(secret, "<secret>")).as_bytes())
     }
 }

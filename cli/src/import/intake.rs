@@ -170,6 +170,16 @@ impl Intake {
         self.is_at_mark = false;
         self.position.tally.stored += lines.stored;
         *self.position.tally.twice.entry(day_of(lines.time_ms)).or_default() += lines.twice;
+        *self.position.tally.days.entry(day_of(lines.time_ms)).or_default() += lines.stored + lines.twice;
+    }
+
+    /// Counts lines of Loki's own statistics, which are not sent.
+    pub(super) fn leave_out_own(&mut self, time_ms: i64, lines: u64) {
+        self.is_at_mark = false;
+        let tally = &mut self.position.tally;
+        for days in [&mut tally.own, &mut tally.days] {
+            *days.entry(day_of(time_ms)).or_default() += lines;
+        }
     }
 
     /// Takes the spans that start in the range.

@@ -14,7 +14,7 @@ use trine_protocol::text::plural::counted;
 
 pub(super) use self::feed::Feed;
 use self::proof::Proof;
-pub(super) use self::source::{Source, Task};
+pub(super) use self::source::{Counts, Source, Task, has_listed};
 use super::ImportFlags;
 use super::intake::{Intake, Pass};
 use super::retention::Retention;
@@ -101,7 +101,7 @@ fn import<S: Source>(flags: &ImportFlags, task: Task, now_ms: i64) -> Result<(),
     }
     out::print(proof.text())?;
     complete.and_then(|()| proof.check())?;
-    if tally.days.is_empty() && tally.stored == 0 {
+    if tally.days.is_empty() {
         let (name, noun) = (S::NAME, S::SIGNAL.noun());
         out::note(format_args!("warning: {name} has no {noun} in this range; check --from-tenant and --match"))?;
     }
@@ -141,7 +141,7 @@ fn interrupted(error: Error, left: Range) -> Error {
     }
 }
 
-/// Counts each day on both sides.
+/// Checks each day that has not expired.
 async fn prove<S: Source>(
     source: &mut S,
     trine: &Remote,
@@ -159,16 +159,36 @@ async fn prove<S: Source>(
         if kept != day || (proof.is_empty() && day.start_ms > range.start_ms) {
             bar.note(format_args!("the counts begin at {}, because older data expires", time_text(kept.start_ms)))?;
         }
-        let [read, twice] = [&tally.days, &tally.twice].map(|days| days.get(&day_of(day.start_ms)).map_or(0, |n| *n));
         let counts = match uncounted {
             UNCOUNTED_DAYS_MAX.. => Err(Error::Import(format!("{} before it failed", counted(uncounted, "count[s]")))),
-            // The tally knows only whole days.
-            _ => source.count(kept, if kept == day { read } else { 0 }, trine).await,
+            _ => check_day(source, trine, kept, kept == day, tally).await,
         };
         uncounted = if counts.is_ok() { 0 } else { UNCOUNTED_DAYS_MAX.min(uncounted + 1) };
-        facts += counts.as_ref().map_or(0, |[old, _]| *old);
-        proof.add(day, counts.map(|[old, new]| [old.saturating_sub(twice), new]));
+        if let Ok(([old, _], sign)) = &counts {
+            facts += *old;
+            sign.iter().for_each(|sign| proof.doubt(day, sign));
+        }
+        proof.add(day, counts.map(|(counts, _)| counts));
         bar.show(Done { share: range.share_before(day.end_ms), facts }, S::COUNTED);
     }
     Ok(proof)
+}
+
+/// The counts of a day on both sides, and a sign of missing data if nothing else shows any.
+async fn check_day<S: Source>(
+    source: &mut S,
+    trine: &Remote,
+    day: Range,
+    is_whole: bool,
+    tally: &Tally,
+) -> Result<([u64; 2], Option<String>), Error> {
+    let [read, twice, own] =
+        [&tally.days, &tally.twice, &tally.own].map(|days| days.get(&day_of(day.start_ms)).map_or(0, |n| *n));
+    // The tally knows only whole days.
+    let read = is_whole.then_some(read);
+    let [old, new] = source.count(day, read.unwrap_or(0), trine).await?;
+    let expected = old.saturating_sub(twice + own);
+    let seems_complete = new >= expected && tally.complete("").is_ok();
+    let sign = if seems_complete { source.doubt(day, Counts { old, read }, trine).await? } else { None };
+    Ok(([expected, new], sign))
 }

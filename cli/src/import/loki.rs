@@ -1,30 +1,40 @@
 //! The lines of a running Loki, with their labels and structured metadata.
+mod index;
 mod known;
 
 use serde::{Deserialize, Serialize};
-use trine_query::logql::ast::{Expr, Stage};
+use trine_protocol::text::plural::counted;
+use trine_query::logql::ast::{Expr, LogExpr, Stage};
 use trine_query::logql::parse;
 
 use self::known::Known;
-use super::live::{Feed, Source, Task};
+use super::intake::Intake;
+use super::live::{Counts, Feed, Source, Task};
 use super::tally::Signal;
 use crate::client::Failure;
 use crate::client::remote::Remote;
 use crate::error::Error;
 use crate::transfer::Range;
-use crate::transfer::logs::page::Page;
+use crate::transfer::logs::page::{Page, Pairs};
 use crate::transfer::logs::{NS_PER_MS, PAGE_LINES_MAX, Pager, Step, bounds_ns, streams};
 
 /// Labels with which Loki divides a stream. They are left out, so the stream is whole again.
 const SHARD_LABELS: [&str; 2] = ["__stream_shard__", "__time_shard__"];
-/// Labels of the streams in which Loki keeps its own statistics. These streams are left out.
+/// Labels of the streams in which Loki keeps its own statistics. These streams are left out of the answers. No query
+/// names the labels, because Loki 3.5 and later find nothing for such a selector.
 const OWN_LABELS: [&str; 2] = ["__aggregated_metric__", "__pattern__"];
+/// Time that a line may take from its agent into Loki.
+const ARRIVAL_MS: i64 = 300_000;
 
 pub(super) struct Loki {
     old: Remote,
     trine: Option<Remote>,
     /// The query of `--match`.
-    query: Option<String>,
+    query: Option<LogExpr>,
+    /// Later lines may have reached Loki after their time was read.
+    settled_ms: i64,
+    /// Whether Loki lists its streams.
+    has_index: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -53,7 +63,13 @@ impl Source for Loki {
             [text] => Some(filter(text)?),
             _ => return Err(Error::Usage("logs take one --match; a regex such as {app=~\"a|b\"} selects more".into())),
         };
-        Ok(Self { old: task.old, trine: task.trine, query })
+        Ok(Self {
+            old: task.old,
+            trine: task.trine,
+            query,
+            settled_ms: task.range.end_ms - ARRIVAL_MS,
+            has_index: true,
+        })
     }
 
     async fn read(&mut self, day: Range, mut cursor: Cursor, feed: &Feed) -> Result<(), Error> {
@@ -70,7 +86,7 @@ impl Source for Loki {
             loop {
                 let pager = cursor.pager.get_or_insert_with(|| new_pager().starting_small());
                 match pager.next(&self.old, &query.exact).await? {
-                    Some(Step::Lines(page)) => deliver(page, &mut known, feed).await?,
+                    Some(Step::Lines(page)) => self.deliver(page, &mut known, feed).await?,
                     Some(Step::Gap(range, failure)) => feed.gap(range, failure).await?,
                     None => break,
                 }
@@ -90,27 +106,38 @@ impl Source for Loki {
         // Loki's own retention may have deleted lines since they were read.
         Ok([old.max(read), new])
     }
+
+    async fn doubt(&mut self, day: Range, counts: Counts, trine: &Remote) -> Result<Option<String>, Error> {
+        // Other lines of the tenant would hide this loss.
+        if let Some(read) = counts.read.filter(|read| *read < counts.old)
+            && let Some(settled) = day.overlap(Range { end_ms: self.settled_ms, ..day })
+        {
+            let old = if settled == day { counts.old } else { self.count_in(&self.old, settled).await? };
+            if read < old {
+                return Ok(Some(format!("Loki counts {}, but has returned only {read}", counted(old, "line[s]"))));
+            }
+        }
+        self.doubt_by_index(day, counts.old == 0, trine).await
+    }
 }
 
 impl Loki {
-    /// Names of the labels that divide the streams of a day into queries. [`OWN_LABELS`] come first.
+    /// Names of the labels that divide the streams of a day into queries.
     async fn names(&self, server: &Remote, day: Range) -> Result<Vec<String>, Failure> {
         if self.query.is_some() {
             return Ok(Vec::new());
         }
         let mut names = streams::label_names(server, day).await?;
-        names.retain(|name| !SHARD_LABELS.contains(&name.as_str()));
-        names.sort_by_key(|name| !OWN_LABELS.contains(&name.as_str()));
+        names.retain(|name| !SHARD_LABELS.contains(&name.as_str()) && !is_own(name));
         Ok(names)
     }
 
     fn queries(&self, names: &[String]) -> Vec<Query> {
         if let Some(query) = &self.query {
-            return vec![Query { exact: query.clone(), wide: query.clone() }];
+            return vec![Query { exact: query.to_string(), wide: query.to_string() }];
         }
-        let wanted =
-            names.iter().zip(streams::selectors(names)).filter(|(name, _)| !OWN_LABELS.contains(&name.as_str()));
-        wanted.map(|(name, exact)| Query { exact, wide: streams::selector(name, &[]) }).collect()
+        let selectors = names.iter().zip(streams::selectors(names));
+        selectors.map(|(name, exact)| Query { exact, wide: streams::selector(name, &[]) }).collect()
     }
 
     async fn count_in(&self, server: &Remote, day: Range) -> Result<u64, Failure> {
@@ -120,33 +147,59 @@ impl Loki {
         }
         Ok(lines)
     }
+
+    /// Whether a stream has Loki's own statistics, and `--match` does not ask for them.
+    fn leaves_out(&self, labels: &Pairs) -> bool {
+        let mut matchers = self.query.iter().flat_map(|query| &query.matchers);
+        labels.keys().any(|name| is_own(name)) && !matchers.any(|matcher| is_own(&matcher.name))
+    }
+
+    /// Hands over the lines that the cluster lacks.
+    async fn deliver(&self, mut page: Page, known: &mut Known<'_>, feed: &Feed) -> Result<(), Error> {
+        let Some((time_ns, _)) = page.times_ns() else { return Ok(()) };
+        let all = page.len();
+        page.streams.retain(|stream| !self.leaves_out(&stream.labels));
+        let own = (all - page.len()) as u64;
+        if own > 0 {
+            let count = move |intake: &mut Intake| {
+                intake.leave_out_own(time_ns / NS_PER_MS, own);
+                Ok(())
+            };
+            feed.deliver(0, count).await?;
+        }
+        page.streams.iter_mut().for_each(|stream| join_shards(&mut stream.labels));
+        let Some(left_out) = known.sift(&mut page, feed).await? else { return Ok(()) };
+        feed.deliver(page.memory_bytes(), move |intake| {
+            intake.leave_out(left_out);
+            for (labels, entry) in page.entries() {
+                intake.line(entry.time_ns, labels, &entry.line, &entry.more.metadata);
+                intake.send_if_full()?;
+            }
+            Ok(())
+        })
+        .await
+    }
 }
 
-/// A query that selects lines and changes none, without its comments.
-fn filter(text: &str) -> Result<String, Error> {
+fn is_own(name: &str) -> bool {
+    OWN_LABELS.contains(&name)
+}
+
+fn join_shards(labels: &mut Pairs) {
+    labels.retain(|name, _| !SHARD_LABELS.contains(&name.as_str()));
+}
+
+/// A query that selects lines and changes none. Matchers that only exclude Loki's own streams are dropped.
+fn filter(text: &str) -> Result<LogExpr, Error> {
     let is_filter = |stage: &Stage| matches!(stage, Stage::LineFilter(_) | Stage::LabelFilter(_));
     match parse(text) {
-        Ok(Expr::Log(log)) if log.stages.iter().all(is_filter) => Ok(log.to_string()),
+        Ok(Expr::Log(mut log)) if log.stages.iter().all(is_filter) => {
+            log.matchers.retain(|matcher| !(is_own(&matcher.name) && matcher.matches_empty()));
+            Ok(log)
+        }
         Ok(_) => Err(Error::Usage(format!(
             "--match {text}: expected a selector and filters, such as {{app=\"shop\"}} != \"debug\""
         ))),
         Err(error) => Err(Error::Usage(format!("--match {text}: {error}"))),
     }
-}
-
-/// Hands over the lines that the cluster lacks.
-async fn deliver(mut page: Page, known: &mut Known<'_>, feed: &Feed) -> Result<(), Error> {
-    for stream in &mut page.streams {
-        stream.labels.retain(|name, _| !SHARD_LABELS.contains(&name.as_str()));
-    }
-    let Some(left_out) = known.sift(&mut page, feed).await? else { return Ok(()) };
-    feed.deliver(page.memory_bytes(), move |intake| {
-        intake.leave_out(left_out);
-        for (labels, entry) in page.entries() {
-            intake.line(entry.time_ns, labels, &entry.line, &entry.more.metadata);
-            intake.send_if_full()?;
-        }
-        Ok(())
-    })
-    .await
 }

@@ -81,14 +81,14 @@ pub(super) struct Seen {
     pub(super) times: Option<Range>,
 }
 
-/// Lines of one day that need not be sent.
+/// Facts of one day that need not be sent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LeftOut {
     /// Any time of the day.
     pub(super) time_ms: i64,
     /// Lines that the cluster has.
     pub(super) stored: u64,
-    /// Further copies of lines that the old system has several times.
+    /// Further copies of facts that the old system has several times.
     pub(super) twice: u64,
 }
 
@@ -106,12 +106,14 @@ pub(super) struct Tally {
     pub(super) missing: BTreeMap<String, u64>,
     /// Ranges that a running system has not returned completely, with the reasons.
     gaps: Vec<(Range, String)>,
-    /// Facts that are taken, by the start of their day in ms.
+    /// Facts that are taken or need not be sent, by the start of their day in ms.
     pub(super) days: BTreeMap<i64, u64>,
     /// The sum of [`LeftOut::stored`].
     pub(super) stored: u64,
     /// The sums of [`LeftOut::twice`], by the start of their day in ms.
     pub(super) twice: BTreeMap<i64, u64>,
+    /// Lines of Loki's own statistics, by the start of their day in ms.
+    pub(super) own: BTreeMap<i64, u64>,
 }
 
 impl Tally {
@@ -141,10 +143,12 @@ impl Tally {
             counted(lines, "line[s]"),
             counted(spans, "span[s]")
         );
+        let unit = if samples > 0 { Signal::Metrics } else { Signal::Logs }.unit();
         for (count, reason) in [
             (self.deleted, "sample[s] that Prometheus has deleted"),
             (self.stored, "line[s] that the cluster had already"),
-            (self.twice.values().sum(), "duplicate line[s] of the old system"),
+            (self.twice.values().sum(), format!("duplicate {unit} of the old system").as_str()),
+            (self.own.values().sum(), "line[s] of Loki's own statistics"),
             (
                 self.expired,
                 "sample[s], line[s] or span[s] that reached the end of [its|their] retention during the import",

@@ -4,6 +4,7 @@
 //! near the time of their arrival.
 mod count;
 mod delivered;
+mod index;
 mod original;
 
 use std::pin::pin;
@@ -15,7 +16,7 @@ use self::count::Minutes;
 use self::delivered::Delivered;
 use self::original::Original;
 use super::intake::Intake;
-use super::live::{Feed, Source, Task};
+use super::live::{Counts, Feed, Source, Task};
 use super::tally::Signal;
 use crate::client::remote::Remote;
 use crate::error::Error;
@@ -33,6 +34,8 @@ pub(super) struct Tempo {
     delivered: Delivered,
     minutes: Minutes,
     has_begun: bool,
+    /// Whether Tempo lists its services.
+    has_index: bool,
 }
 
 /// The newest trace that is delivered, or the start of the next window with an empty id.
@@ -69,6 +72,7 @@ impl Source for Tempo {
             delivered: Delivered::default(),
             minutes: Minutes::default(),
             has_begun: false,
+            has_index: true,
         })
     }
 
@@ -93,6 +97,10 @@ impl Source for Tempo {
     /// Tempo's own metrics would count a span as often as it was sent, and many installations lack them.
     async fn count(&mut self, day: Range, read: u64, trine: &Remote) -> Result<[u64; 2], Error> {
         Ok([read.max(self.minutes.within(day)), count::in_cluster(trine, day).await?])
+    }
+
+    async fn doubt(&mut self, day: Range, counts: Counts, trine: &Remote) -> Result<Option<String>, Error> {
+        self.doubt_by_index(day, counts.old == 0, trine).await
     }
 }
 

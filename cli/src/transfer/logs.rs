@@ -188,6 +188,7 @@ impl Pager {
     async fn read(&mut self, server: &Remote, query: &str, end_ns: i64) -> Result<Page, Failure> {
         // Loki overlooks a stored chunk that ends exactly at the start of a query. Chunks end on whole milliseconds.
         let starts_early = !server.is_cluster() && self.next_ns > 0 && self.next_ns % NS_PER_MS == 0;
+        let server = &server.hasty(end_ns - self.next_ns > WINDOW_NS_MIN || self.lines > PAGE_LINES_MIN);
         let started = Instant::now();
         let page = Page::read(server, query, (self.next_ns - i64::from(starts_early), end_ns), self.lines).await;
         // Halving would take many more timeouts, so small pages pass all lines that this one may have had.

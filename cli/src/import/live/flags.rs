@@ -3,6 +3,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use trine_protocol::tenant::TENANT_HEADER;
 
 use crate::client::remote::{Access, Remote};
@@ -20,7 +21,7 @@ pub(crate) struct FromFlags {
     /// Base URL of a Tempo.
     #[arg(long, value_name = "URL", group = "input", requires = "start", help_heading = OLD)]
     pub(crate) from_tempo: Option<String>,
-    /// Base URL of a Prometheus, Mimir or Thanos.
+    /// Base URL of a Prometheus, Mimir, Thanos or VictoriaMetrics.
     #[arg(long, value_name = "URL", group = "input", requires = "start", help_heading = OLD)]
     pub(crate) from_prometheus: Option<String>,
     /// Tenant to read from.
@@ -44,17 +45,24 @@ pub(crate) struct FromFlags {
     /// Max wait while the server throttles or is down.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = seconds_or_none, help_heading = OLD)]
     from_retry: f64,
+    /// Part of a warning of the server that does not mean missing data. Repeatable.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new(), help_heading = OLD)]
+    from_allow_warning: Vec<String>,
 }
 
 impl FromFlags {
     pub(super) fn remote(&self, flag: &'static str, url: &str) -> Result<Remote, Error> {
-        Remote::old(flag, url, &self.access(), Duration::try_from_secs_f64(self.from_retry).unwrap_or(Duration::MAX))
+        let retry_for = Duration::try_from_secs_f64(self.from_retry).unwrap_or(Duration::MAX);
+        Ok(Remote::old(flag, url, &self.access(), retry_for)?.allowing(&self.from_allow_warning))
     }
 
     /// The flags that choose the data. Secrets are left out, so an import continues with a renewed token.
     pub(super) fn identity(&self) -> Result<String, Error> {
         let headers = self.access().header_map()?;
-        Ok(format!("{:?}", (headers.get(TENANT_HEADER), &self.from_user, &self.from_token_file)))
+        Ok(format!(
+            "{:?}",
+            (headers.get(TENANT_HEADER), &self.from_user, &self.from_token_file, &self.from_allow_warning)
+        ))
     }
 
     fn access(&self) -> Access {

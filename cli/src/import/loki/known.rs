@@ -88,7 +88,7 @@ impl<'a> Known<'a> {
 }
 
 /// A hash of the parts of a line that its agent has sent. Labels and metadata count alike.
-fn fingerprint(labels: &Pairs, entry: &Entry) -> u64 {
+pub(super) fn fingerprint(labels: &Pairs, entry: &Entry) -> u64 {
     let pairs = || labels.iter().chain(&entry.more.metadata);
     let is_added = |name: &str, value: &str| match name {
         "detected_level" | "detected_level_extracted" => true,

@@ -77,6 +77,11 @@ impl Api {
         Self { remote, dialect: Dialect::Chunks }
     }
 
+    /// The same API, which does not wait for a busy server if the request `can_shrink`.
+    pub(super) fn hasty(&self, can_shrink: bool) -> Self {
+        Self { remote: self.remote.hasty(can_shrink), dialect: self.dialect }
+    }
+
     /// Finds the way to a server's samples, by asking for a metric that does not exist.
     pub(super) async fn probe(remote: Remote, time_ms: i64) -> Result<Self, Error> {
         let mut api = Self::with_chunks(remote);
@@ -248,13 +253,11 @@ impl Api {
             Dialect::Chunks | Dialect::Queries => &[("partial_response", "false")],
         };
         let answer: Envelope<T> = self.remote.fetch(request.query(whole), bytes_max).await?.json()?;
-        match answer.warnings.iter().flatten().next().filter(|_| !self.remote.is_cluster()) {
-            Some(warning) => Err(self.remote.incomplete(warning)),
-            None if answer.is_partial || answer.status != "success" => {
-                Err(self.remote.incomplete("the server says so"))
-            }
-            None => Ok(answer.data),
+        self.remote.check_warnings(answer.warnings.iter().flatten())?;
+        if answer.is_partial || answer.status != "success" {
+            return Err(self.remote.incomplete("the server says so"));
         }
+        Ok(answer.data)
     }
 }
 

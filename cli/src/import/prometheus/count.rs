@@ -45,6 +45,8 @@ impl Total<'_> {
             format!(r#"label_replace({total}, "trine_term", "{number}", "", "")"#)
         };
         let terms: Vec<String> = metrics.iter().enumerate().map(term).collect();
+        let hasty = api.hasty(true);
+        let api = if metrics.len() > 1 { &hasty } else { api };
         api.counts(format!("sum by ({by}) ({})", terms.join(" or ")), end_ms, resolution).await
     }
 }
@@ -102,19 +104,21 @@ async fn of_window(api: &Api, base: &[Matcher], window: Range) -> Result<u64, Er
         return Ok(0);
     }
     let total = Total { aggregation: "sum", by: &[], resolution: Resolution::Raw, end_ms: window.end_ms, length_ms };
+    // Reading follows a refusal, and waits for a busy server.
+    let hasty = &api.hasty(true);
     // VictoriaMetrics adds up all metrics at once, so its count does not even depend on its list of names.
     if is_victoria {
         let mut named = Matcher::equal(NAME, "");
         named.op = MatchOp::NotEq;
-        match total.ask(api, &[[base, &[named]].concat()]).await {
+        match total.ask(hasty, &[[base, &[named]].concat()]).await {
             Ok(counts) => return Ok(counts.values().sum()),
             Err(failure) if failure.wants_less() => {}
             Err(failure) => return Err(failure.into()),
         }
     }
-    let mut batches = Batches::new(api, base, window).await?;
+    let mut batches = Batches::new(hasty, base, window).await?;
     let mut samples = 0;
-    while let Some(counts) = batches.next(async |metrics: &[Vec<Matcher>]| total.ask(api, metrics).await).await? {
+    while let Some(counts) = batches.next(async |metrics: &[Vec<Matcher>]| total.ask(hasty, metrics).await).await? {
         samples += counts.values().sum::<u64>();
     }
     // Only the walk can divide a metric that is over the limits of a query.

@@ -75,6 +75,7 @@ impl Walk {
     /// Reads the next samples of the series that match `base`. Returns `None` at the end. A failure ends the walk.
     pub(super) async fn next(&mut self, api: &Api, base: &[Matcher]) -> Result<Option<Step>, Failure> {
         while let Some(mut part) = self.parts.pop() {
+            let api = &api.hasty(part.range.halves().is_some());
             let read = match part.label.clone() {
                 None => api.read(&part.matchers(base), part.range).await.map(Some),
                 Some(label) => match part.list(api, base, &label).await {

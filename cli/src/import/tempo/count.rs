@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::client::Failure;
 use crate::client::remote::Remote;
-use crate::transfer::Range;
+use crate::transfer::{Range, in_parts};
 
 const MINUTE_MS: i64 = 60_000;
 const ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -44,17 +44,14 @@ struct Series {
 /// Counts in the cluster. A range that it refuses is halved.
 pub(super) async fn in_cluster(trine: &Remote, range: Range) -> Result<u64, Failure> {
     let mut count = 0;
-    let mut left = vec![range];
-    while let Some(range) = left.pop() {
+    in_parts(trine, range, async |trine, range| {
         // The range of a query has its end, and lacks its start.
         let times = [("start", range.start_ms), ("end", range.end_ms + 1)].map(|(name, ms)| (name, ms * 1_000_000 - 1));
         let request = trine.get("/api/metrics/query").query(&[("q", "{} | count_over_time()")]).query(&times);
-        match trine.fetch(request, ANSWER_BYTES_MAX).await {
-            Ok(answer) => {
-                count += answer.json::<Counted>()?.series.iter().map(|series| series.value as u64).sum::<u64>()
-            }
-            Err(failure) => left.extend(range.halves().filter(|_| failure.wants_less()).ok_or(failure)?),
-        }
-    }
+        let counted: Counted = trine.fetch(request, ANSWER_BYTES_MAX).await?.json()?;
+        count += counted.series.iter().map(|series| series.value as u64).sum::<u64>();
+        Ok(())
+    })
+    .await?;
     Ok(count)
 }

@@ -69,11 +69,8 @@ pub(super) async fn data<T: DeserializeOwned>(server: &Remote, request: RequestB
         warnings: Option<Vec<String>>,
     }
     let Envelope { status, data, warnings } = server.fetch(request, BYTES_MAX).await?.json()?;
-    match warnings.unwrap_or_default().first() {
-        Some(warning) if !server.is_cluster() => Err(server.incomplete(warning)),
-        _ if status != "success" => Err(server.incomplete(format_args!("it has the status {status:?}"))),
-        _ => Ok(data),
-    }
+    server.check_warnings(warnings.iter().flatten())?;
+    if status == "success" { Ok(data) } else { Err(server.incomplete(format_args!("it has the status {status:?}"))) }
 }
 
 impl Page {

@@ -5,10 +5,10 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::bounds_ns;
-use super::page::{data, time_text};
+use super::page::{Page, Pairs, data, time_text};
 use crate::client::Failure;
 use crate::client::remote::Remote;
-use crate::transfer::Range;
+use crate::transfer::{Range, in_parts};
 
 /// Most streams have this label, so one query for it finds nearly all lines.
 pub(crate) const SERVICE_NAME: &str = "service_name";
@@ -18,14 +18,43 @@ const FIRST_SHARE: f64 = 0.9;
 /// Names of the labels in a range. [`SERVICE_NAME`] comes first.
 pub(crate) async fn label_names(server: &Remote, range: Range) -> Result<Vec<String>, Failure> {
     let mut names = BTreeSet::new();
-    in_parts(range, async |(start_ns, end_ns)| {
-        let times = [("start", time_text(start_ns)), ("end", time_text(end_ns))];
-        let found: Option<Vec<String>> = data(server, server.get("/loki/api/v1/labels").query(&times)).await?;
+    in_parts(server, range, async |server, part| {
+        let found: Option<Vec<String>> = data(&server, server.get("/loki/api/v1/labels").query(&times(part))).await?;
         names.extend(found.unwrap_or_default());
         Ok(())
     })
     .await?;
     Ok(names.take(SERVICE_NAME).into_iter().chain(names).collect())
+}
+
+/// Hands over the labels of all streams that the index has for a range, or of those that match. A stream may come twice.
+pub(crate) async fn list(
+    server: &Remote,
+    selector: Option<&str>,
+    range: Range,
+    mut take: impl FnMut(Pairs),
+) -> Result<(), Failure> {
+    let matching: Vec<_> = selector.iter().map(|text| ("match[]", *text)).collect();
+    in_parts(server, range, async |server, part| {
+        let request = server.get("/loki/api/v1/series").query(&times(part)).query(&matching);
+        let found: Option<Vec<Pairs>> = data(&server, request).await?;
+        found.into_iter().flatten().for_each(&mut take);
+        Ok(())
+    })
+    .await
+}
+
+/// A page with one line of a log query, unless the range has none.
+pub(crate) async fn any_line(server: &Remote, query: &str, range: Range) -> Result<Option<Page>, Failure> {
+    let mut found = None;
+    in_parts(server, range, async |server, part| {
+        if found.is_none() {
+            found = Some(Page::read(&server, query, bounds_ns(part), 1).await?).filter(|page| page.len() > 0);
+        }
+        Ok(())
+    })
+    .await?;
+    Ok(found)
 }
 
 /// The selector for the streams that have the label `name`, and none of the labels in `without`.
@@ -59,11 +88,12 @@ pub(crate) async fn count(server: &Remote, query: &str, range: Range) -> Result<
         value: (IgnoredAny, String),
     }
     let mut lines = 0.0;
-    in_parts(range, async |(start_ns, end_ns)| {
+    in_parts(server, range, async |server, part| {
+        let (start_ns, end_ns) = bounds_ns(part);
         // The range of a metric query includes its end, and not its start.
         let query = format!("sum(count_over_time({query} [{}ms]))", (end_ns - start_ns) / super::NS_PER_MS);
         let form = [("query", query), ("time", time_text(end_ns - 1))];
-        let vector: Vector = data(server, server.post("/loki/api/v1/query").form(&form)).await?;
+        let vector: Vector = data(&server, server.post("/loki/api/v1/query").form(&form)).await?;
         let counts = vector.result.iter().map(|sample| sample.value.1.parse::<f64>());
         lines += counts.sum::<Result<f64, _>>().map_err(|_| server.incomplete("a count is not a number"))?;
         Ok(())
@@ -72,13 +102,7 @@ pub(crate) async fn count(server: &Remote, query: &str, range: Range) -> Result<
     Ok(lines as u64)
 }
 
-/// Asks for a range, or for its halves if the server refuses that.
-async fn in_parts(range: Range, mut ask: impl AsyncFnMut((i64, i64)) -> Result<(), Failure>) -> Result<(), Failure> {
-    let mut left = vec![range];
-    while let Some(part) = left.pop() {
-        if let Err(failure) = ask(bounds_ns(part)).await {
-            left.extend(part.halves().filter(|_| failure.wants_less()).ok_or(failure)?);
-        }
-    }
-    Ok(())
+fn times(range: Range) -> [(&'static str, String); 2] {
+    let (start_ns, end_ns) = bounds_ns(range);
+    [("start", time_text(start_ns)), ("end", time_text(end_ns))]
 }

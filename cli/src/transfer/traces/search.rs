@@ -9,7 +9,7 @@ use super::listing::{Listed, Listing};
 use crate::client::Failure;
 use crate::client::remote::Remote;
 use crate::error::Error;
-use crate::transfer::Range;
+use crate::transfer::{Range, in_parts};
 
 const EVERYTHING: &str = "{}";
 /// Traces of a page, unless the server allows fewer or one second has more.
@@ -17,6 +17,8 @@ const LIMIT: usize = 1024;
 const LIMIT_MIN: usize = 16;
 /// Max traces of one second. Tempo and a node allow this limit by default.
 const LIMIT_MAX: usize = 262_144;
+/// Traces of a spot check.
+const SAMPLE_LIMIT: usize = 10;
 const PAGE_BYTES_MAX: usize = 64 << 20;
 /// Max length of the condition that leaves services out, because proxies refuse long URLs.
 const CONDITION_BYTES_MAX: usize = 16 << 10;
@@ -56,7 +58,7 @@ impl Page {
 
 /// One query on one server. Its methods fail only if no smaller search would work.
 pub(crate) struct Search {
-    pub(super) remote: Remote,
+    pub(crate) remote: Remote,
     query: String,
     pub(super) limit: usize,
     /// Traces of the largest page so far. The server has no hidden limit below that.
@@ -87,6 +89,33 @@ impl Search {
                 _ => return Ok(search),
             }
         }
+    }
+
+    /// Whether the search has no query of its own.
+    pub(crate) fn is_for_everything(&self) -> bool {
+        self.query == EVERYTHING
+    }
+
+    /// A few of the traces that overlap a range, with spans of the `service` if one is given.
+    pub(crate) async fn sample(&mut self, service: Option<&str>, range: Range) -> Result<Vec<Listed>, Failure> {
+        let query = match service.map(serde_json::Value::from) {
+            Some(name) if self.is_for_everything() => self.query_with(&format!("resource.service.name = {name}")),
+            // A condition on spans would change the meaning of the query.
+            Some(name) if !self.query.starts_with('(') => self.query_with(&format!("rootServiceName = {name}")),
+            _ => self.query.clone(),
+        };
+        let remote = self.remote.clone();
+        let mut traces = Vec::new();
+        in_parts(&remote, range, async |remote, part| {
+            if traces.is_empty() {
+                traces = self.fetch(&remote, Seconds::around(part), &query, SAMPLE_LIMIT).await?.traces;
+            }
+            Ok(())
+        })
+        .await?;
+        traces.retain(Listed::has_valid_id);
+        traces.truncate(SAMPLE_LIMIT);
+        Ok(traces)
     }
 
     /// Lists the traces that overlap `seconds`. One second cannot be halved, so it gets larger pages and is divided by service.
@@ -153,14 +182,19 @@ impl Search {
         Ok(page)
     }
 
-    /// Runs the query on the traces that fulfil `condition`, which is empty or is about whole traces.
-    async fn ask(&mut self, seconds: Seconds, condition: &str, limit: usize) -> Result<Page, Failure> {
-        let query = match (condition, self.query.as_str()) {
+    fn query_with(&self, condition: &str) -> String {
+        match (condition, self.query.as_str()) {
             ("", query) => query.to_owned(),
             (_, EVERYTHING) => format!("{{ {condition} }}"),
             (_, query) => format!("{{ {condition} }} | {query}"),
-        };
-        let Listing { mut traces, metrics } = match self.fetch(seconds, &query, limit).await {
+        }
+    }
+
+    /// Runs the query on the traces that fulfil `condition`, which is empty or is about whole traces.
+    async fn ask(&mut self, seconds: Seconds, condition: &str, limit: usize) -> Result<Page, Failure> {
+        let query = self.query_with(condition);
+        let remote = self.remote.hasty(seconds.first < seconds.last);
+        let Listing { mut traces, metrics } = match self.fetch(&remote, seconds, &query, limit).await {
             Ok(listing) => listing,
             Err(failure) if failure.wants_less() || failure.has_status(StatusCode::URI_TOO_LONG) => {
                 return Ok(Page { traces: Vec::new(), flaw: Some(Flaw::Failed(failure)) });
@@ -180,11 +214,17 @@ impl Search {
         Ok(Page { traces, flaw })
     }
 
-    async fn fetch(&mut self, seconds: Seconds, query: &str, limit: usize) -> Result<Listing, Failure> {
+    async fn fetch(
+        &mut self,
+        remote: &Remote,
+        seconds: Seconds,
+        query: &str,
+        limit: usize,
+    ) -> Result<Listing, Failure> {
         // Tempo's range ends at the start of its last second.
         let numbers = [("start", seconds.first), ("end", seconds.last + 1), ("limit", limit as i64), ("spss", 1)];
-        let request = self.remote.get("/api/search").query(&numbers).query(&[("q", query)]).header(ACCEPT, PROTOBUF);
-        let answer = self.remote.fetch(request, PAGE_BYTES_MAX).await?;
+        let request = remote.get("/api/search").query(&numbers).query(&[("q", query)]).header(ACCEPT, PROTOBUF);
+        let answer = remote.fetch(request, PAGE_BYTES_MAX).await?;
         self.is_trine = answer.headers.contains_key("x-trine-completeness");
         let is_protobuf =
             answer.headers.get(CONTENT_TYPE).is_some_and(|name| name.as_bytes().starts_with(PROTOBUF.as_bytes()));

@@ -59,7 +59,9 @@ impl Windows {
                 wait_until_searchable(range).await?;
             }
             let page = search.list(seconds).await?;
-            let has_failed = matches!(page.flaw, Some(Flaw::Failed(_)));
+            // A busy server is no reason to give a window up. The search of one second waits for it.
+            let has_failed =
+                matches!(&page.flaw, Some(Flaw::Failed(failure)) if !matches!(failure, Failure::Busy { .. }));
             if page.flaw.is_some() && length_s > if has_failed { self.given_up_s } else { 1 } {
                 self.length_s = length_s / 2;
                 continue;

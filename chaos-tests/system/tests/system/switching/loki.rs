@@ -1,4 +1,6 @@
 //! `trine import --from-loki`. The long form asks the Loki that `TRINE_LOKI` names, and the short form replays its answers.
+//!
+//! The recorded answers are those of Loki 3.4, and lack its lists of streams. A mock in [`faults`] stands in for 3.5 and later.
 mod data;
 mod faults;
 
@@ -12,6 +14,8 @@ use crate::moving::gate::Gate;
 
 /// The setting that makes a Loki ready at once.
 const QUICK: &str = "ingester: {lifecycler: {min_ready_duration: 0s}}";
+/// The setting of Loki's sample configuration with which 3.6 and later hide the labels of their own streams.
+const AGGREGATING: &str = "limits_config: {metric_aggregation_enabled: true}";
 
 /// The last midnight that is two hours ago. The lines lie around it.
 fn midnight_ms() -> i64 {
@@ -32,7 +36,7 @@ async fn each_recorded_line_arrives_once_through_ten_kills() {
 async fn each_line_of_a_real_loki_arrives_once_through_ten_kills() {
     let Some(program) = optional_program(peer::PROGRAM, "the import from a real Loki") else { return };
     let dir = tempfile::tempdir().unwrap();
-    let (loki, _process) = peer::start_with(&program, dir.path(), QUICK).await;
+    let (loki, _process) = peer::start_with(&program, dir.path(), &format!("{QUICK}\n{AGGREGATING}")).await;
     let source = Source::recording("loki", loki.base(), midnight_ms()).await;
     fill(&loki, source.time_ms).await;
     each_line_arrives_once(&source).await;
@@ -45,7 +49,7 @@ async fn fill(loki: &Http, midnight_ms: i64) {
         lines(midnight_ms).push(loki, "default").await;
     }
     // Loki adds no `service_name` to the streams that follow its statistics in a push.
-    for line in Lines::left_out(midnight_ms).0 {
+    for line in [Lines::left_out(midnight_ms).0, Lines::of_loki(midnight_ms).0].concat() {
         Lines(vec![line]).push(loki, "default").await;
     }
     Lines::of_sdks(midnight_ms).push_otlp(loki).await;

@@ -215,6 +215,26 @@ async fn limits_and_streams_that_end_early_make_smaller_requests() {
 }
 
 #[tokio::test]
+async fn timeouts_make_smaller_requests_and_a_warning_can_be_allowed() {
+    let it = Move::new(4, "").await;
+    let timeout = json!({"status": "error", "errorType": "timeout", "error": "query timed out"}).to_string();
+    it.source.fault(move |request| {
+        let is_long =
+            |query: Query| asks_for(&query, "up") && query.end_timestamp_ms - query.start_timestamp_ms > HOUR_MS;
+        let counts_up = request.parameter("query").is_some_and(|query| query.contains("\"up\""));
+        (counts_up || query_of(request).is_some_and(is_long)).then(|| Fault::Status(503, timeout.clone()))
+    });
+    assert_eq!(counts_by_day(&it.import("--from-retry 0s", 0).await), [[2 * PER_HOUR; 2]; 2]);
+    it.assert_all_equal().await;
+
+    let warn = Fault::Edit(|answer| edit_json(answer, |json| json["warnings"] = json!(["this API is deprecated"])));
+    it.source.fault(move |request| request.target.contains("/values").then(|| warn.clone()));
+    assert_has(&it.import("--dry-run", 1).await, &["not read: ", "--from-allow-warning"]);
+    let text = it.import("--tenant warned --from-allow-warning deprecated", 0).await;
+    assert_eq!(counts_by_day(&text), [[2 * PER_HOUR; 2]; 2]);
+}
+
+#[tokio::test]
 async fn data_that_cannot_be_read_is_named_and_the_rest_is_stored() {
     let it = Move::new(4, "").await;
     let midnight_ms = it.start_ms + 2 * HOUR_MS;

@@ -15,6 +15,8 @@ use trine_test_kit::{Cluster, Http, Mock, now_ms};
 
 pub(super) use crate::moving::{assert_has, run, trine};
 
+/// A matcher in the recorded requests to Loki 3.4, which the import does not send. It only kept one line of statistics out.
+const OWN_STREAMS_MATCHER: &str = "%2C+__aggregated_metric__%3D%22%22";
 /// Headers that belong to one connection or moment.
 const NOT_FORWARDED: [&str; 5] = ["host", "connection", "content-length", "transfer-encoding", "date"];
 
@@ -104,6 +106,8 @@ impl Source {
     pub(super) async fn replaying(name: &str) -> Self {
         let bytes = zstd::decode_all(std::fs::File::open(file_of(name)).unwrap()).unwrap();
         let Recording { time_ms, answers } = Recording::decode(&*bytes).unwrap();
+        let answers: BTreeMap<_, _> =
+            answers.into_iter().map(|(key, answer)| (key.replace(OWN_STREAMS_MATCHER, ""), answer)).collect();
         let answer = move |request: &Request| match answers.get(&request.key()).cloned() {
             Some(Recorded { status, headers, body }) => {
                 Answer { status: status as u16, headers: headers.into_iter().collect(), body }

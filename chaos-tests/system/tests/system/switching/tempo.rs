@@ -1,6 +1,7 @@
 //! `trine import --from-tempo`, and `trine export` of a Tempo's traces.
 //!
-//! The long form runs the program in `TRINE_TEMPO`. The short forms have its recorded answers, and a [`model`] for kills and [`faults`].
+//! The long form runs the program in `TRINE_TEMPO`. The short forms have its recorded answers, which lack the list of
+//! services, and a [`model`] for kills and [`faults`].
 mod data;
 mod faults;
 mod model;

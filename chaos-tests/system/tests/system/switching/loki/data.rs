@@ -75,11 +75,19 @@ impl Lines {
         Self((0..60).map(one).collect())
     }
 
-    /// A line again in another shard of its stream, Loki's own statistics, and lines just outside the range.
+    /// Loki's own statistics: with the label `level` as up to 3.4, without it, and a pattern.
+    pub(super) fn of_loki(midnight_ms: i64) -> Self {
+        Self(vec![
+            line(midnight_ms, 5, "count=7", &[("__aggregated_metric__", "shop"), ("level", "info")], &[]),
+            line(midnight_ms, -5, "count=8", &[("__aggregated_metric__", "shop")], &[("level", "info")]),
+            line(midnight_ms, 6, "GET <_>", &[("__pattern__", "shop")], &[]),
+        ])
+    }
+
+    /// A line again in another shard of its stream, and lines just outside the range.
     pub(super) fn left_out(midnight_ms: i64) -> Self {
         Self(vec![
             line(midnight_ms, 5, "retried", &[("app", "busy"), ("__stream_shard__", "1")], &[]),
-            line(midnight_ms, 5, "count=7", &[("__aggregated_metric__", "shop"), ("level", "info")], &[]),
             line(midnight_ms, -7200 * SECOND_NS - 1, "early", &[("app", "outside")], &[]),
             line(midnight_ms, 7200 * SECOND_NS + 1_000_000, "late", &[("app", "outside")], &[]),
         ])

@@ -36,9 +36,10 @@ impl Scene {
         trine(self.node.dir(), &line)
     }
 
+    /// More flags may follow the tenant.
     async fn assert_complete(&self, tenant: &str) {
         assert_eq!(counts_by_day(&run(self.import(tenant), 0).await), self.lines.by_day());
-        self.lines.assert_stored(&self.node, tenant).await;
+        self.lines.assert_stored(&self.node, tenant.split(' ').next().unwrap()).await;
     }
 }
 
@@ -67,6 +68,99 @@ fn keep_oldest<const COUNT: usize>(answer: &mut Answer) {
 fn warn(answer: &mut Answer) {
     answer.body =
         json!({"status": "success", "warnings": ["a store is down"], "data": {"result": []}}).to_string().into();
+}
+
+/// The answer of Loki to a query that finds nothing.
+fn nothing() -> Fault {
+    Fault::Status(200, json!({"status": "success", "data": {"result": []}}).to_string())
+}
+
+fn add_warnings(answer: &mut Answer, warnings: &[&str]) {
+    let mut json: Value = serde_json::from_slice(&answer.body).unwrap();
+    json["warnings"] = json!(warnings);
+    answer.body = json.to_string().into();
+}
+
+#[tokio::test]
+async fn a_loki_that_guards_its_own_streams_is_read_completely() {
+    let scene = Scene::new().await;
+    Lines::of_loki(scene.midnight_ms).push(&scene.node.http, "old").await;
+    // So do Loki 3.5 and later, whatever the operator of the matcher is.
+    scene.old.fault(|request| {
+        let query = request.parameter("query")?;
+        (query.contains("__aggregated_metric__") || query.contains("__pattern__")).then(nothing)
+    });
+    let text = run(scene.import("all"), 0).await;
+    assert_has(&text, &[" 810 lines and", "left out: 3 lines of Loki's own statistics"]);
+    assert!(!text.contains("warning"), "{text}");
+    assert_eq!(counts_by_day(&text), scene.lines.by_day());
+    scene.lines.assert_stored(&scene.node, "all").await;
+    assert_has(&run(scene.import("some --match {pod=\"a\",__pattern__=\"\"}"), 0).await, &[" 360 lines and"]);
+
+    let text = run(scene.import("own --match {__pattern__=\"shop\"}"), 1).await;
+    assert_has(&text, &["not proven: ", "Loki lists labels, but its queries return no line"]);
+}
+
+#[tokio::test]
+async fn equal_counts_prove_nothing_if_the_index_has_more() {
+    let scene = Scene::new().await;
+    scene.old.fault(|request| request.parameter("query").map(|_| nothing()));
+    let text = run(scene.import("none"), 1).await;
+    assert_eq!(counts_by_day(&text), [[0; 2]; 2]);
+    assert_has(&text, &["Loki lists labels, but its queries return no line", "may lack data of Loki on 2 days"]);
+
+    let is_series = |request: &Request| request.target.starts_with("/loki/api/v1/series");
+    let absent = || Fault::Status(404, String::new());
+    scene.old.fault(move |request| is_series(request).then(absent).or(request.parameter("query").map(|_| nothing())));
+    assert_has(&run(scene.import("none"), 1).await, &["the list of streams is not checked", "Loki lists labels"]);
+
+    let cut_list = Fault::Status(200, json!({"status": "success", "data": ["pod"]}).to_string());
+    scene.old.fault(move |request| request.target.starts_with("/loki/api/v1/labels").then(|| cut_list.clone()));
+    let text = run(scene.import("cut"), 1).await;
+    assert_eq!(counts_by_day(&text), [[360; 2]; 2]);
+    assert_has(&text, &["Trine lacks lines of {app=\"batch\"", "may lack data of Loki on 1 day"]);
+
+    // Other lines of the tenant make up for those that the pages lack.
+    Lines::crowd(scene.midnight_ms, -SECOND_NS, 450).push(&scene.node.http, "mixed").await;
+    scene.old.fault(|request| window(request).map(|_| Fault::Edit(keep_oldest::<60>)));
+    assert_has(&run(scene.import("mixed"), 1).await, &["Loki counts 450 lines, but has returned only "]);
+
+    // Loki lists the labels of a whole day for any part of it.
+    let labels = Fault::Status(200, json!({"status": "success", "data": ["app", "pod"]}).to_string());
+    scene.old.fault(move |request| request.target.starts_with("/loki/api/v1/labels").then(|| labels.clone()));
+    let noon_s = scene.midnight_ms / 1000 - 12 * 3600;
+    run(scene.import_with(&format!("--start {noon_s} --end {}", noon_s + 60)), 0).await;
+}
+
+#[tokio::test]
+async fn a_request_that_keeps_the_server_busy_is_halved() {
+    let scene = Scene::new().await;
+    for status in [429, 503] {
+        scene.old.fault(move |request| {
+            let is_long = number(request, "end").zip(number(request, "start")).map_or_else(
+                || request.parameter("query").unwrap().contains("[72"),
+                |(end_ns, start_ns)| end_ns - start_ns > 4000 * SECOND_NS,
+            );
+            is_long.then(|| Fault::Status(status, "too many outstanding requests".into()))
+        });
+        scene.assert_complete(&format!("t{status} --from-retry 0s")).await;
+    }
+
+    // An outage that outlasts all halving leaves no gap.
+    let mut refusals = 0..63;
+    scene.old.fault(move |request| window(request).and_then(|_| refusals.next()).map(|_| Fault::Throttle));
+    scene.assert_complete("outage").await;
+}
+
+#[tokio::test]
+async fn harmless_warnings_lose_no_line() {
+    const ENGINE: &str = "Query was executed using the new experimental query engine and dataobj storage.";
+    let scene = Scene::new().await;
+    scene.old.fault(|_| Some(Fault::Edit(|answer| add_warnings(answer, &[ENGINE]))));
+    scene.assert_complete("engine").await;
+    scene.old.fault(|_| Some(Fault::Edit(|answer| add_warnings(answer, &[ENGINE, "this API is deprecated"]))));
+    assert_has(&run(scene.import("other"), 1).await, &["this API is deprecated; if this", "--from-allow-warning"]);
+    scene.assert_complete("other --from-allow-warning deprecated").await;
 }
 
 #[tokio::test]

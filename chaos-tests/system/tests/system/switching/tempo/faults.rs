@@ -145,6 +145,39 @@ async fn the_counts_show_spans_that_the_cluster_lacks() {
 }
 
 #[tokio::test]
+async fn equal_counts_prove_nothing_if_tempo_lists_more() {
+    let node = keeping_node().await;
+    let source = Model::of(steady()).serve().await;
+    let nothing = || Fault::Status(200, r#"{"metrics":{}}"#.into());
+    source.fault(move |request| request.parameter("q").map(|_| nothing()));
+    let text = run(import(&node, &source, HOUR), 1).await;
+    assert_eq!(counts_by_day(&text), [[0; 2]]);
+    assert_has(&text, &["not proven: ", "Tempo lists services, but its searches return no trace"]);
+
+    source.fault(move |request| request.parameter("q").filter(|query| query == "{}").map(|_| nothing()));
+    assert_has(&run(import(&node, &source, HOUR), 1).await, &["Trine lacks the trace ", "the service \"shop\""]);
+}
+
+#[tokio::test]
+async fn a_search_that_keeps_the_server_busy_is_halved() {
+    let node = keeping_node().await;
+    let source = Model::of(steady()).serve().await;
+    for status in [429, 503] {
+        source.fault(move |request| {
+            let is_long = number(request, "end") - number(request, "start") > 1000;
+            is_long.then(|| Fault::Status(status, "job queue full".into()))
+        });
+        let text = run(import(&node, &source, &format!("--tenant t{status} --from-retry 0s {HOUR}")), 0).await;
+        assert!(counts_by_day(&text) == [[50; 2]] && !text.contains("warning"), "{text}");
+    }
+
+    // An outage that outlasts all halving leaves no gap. The first search only tries the query.
+    let mut searches = 0..;
+    source.fault(move |_| searches.next().filter(|number| (1..37).contains(number)).map(|_| Fault::Throttle));
+    assert_eq!(counts_by_day(&run(import(&node, &source, &format!("--tenant outage {HOUR}")), 0).await), [[50; 2]]);
+}
+
+#[tokio::test]
 async fn the_newest_traces_are_awaited() {
     let node = keeping_node().await;
     let time_s = now_ms() as u64 / 1000 - 28;

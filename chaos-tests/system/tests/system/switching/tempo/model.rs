@@ -1,5 +1,5 @@
-//! A model of Tempo's search and lookup. Like a Tempo before 2.10, it answers searches in JSON.
-use std::collections::BTreeMap;
+//! A model of Tempo's search, lookup and list of services. Like a Tempo before 2.10, it answers searches in JSON.
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use trine_test_kit::now_ms;
@@ -39,11 +39,20 @@ impl Model {
             let mut body = Vec::new();
             match request.target.strip_prefix("/api/v2/traces/") {
                 Some(id) => prost::encoding::bytes::encode(1, &encoded(&self.traces[&key(id)]), &mut body),
+                None if request.target.starts_with("/api/v2/search/tag/") => body = self.services(request).into(),
                 None => body = self.search(request).into(),
             }
             Answer { status: 200, headers: Vec::new(), body }
         })
         .await
+    }
+
+    fn services(&self, request: &Request) -> String {
+        let times_ns = number(request, "start") * NS..=number(request, "end") * NS;
+        let is_in_range = |part: &&Part| part.spans.iter().any(|span| times_ns.contains(&span.start_time_unix_nano));
+        let names: BTreeSet<_> = self.traces.values().flatten().filter(is_in_range).map(|part| part.service).collect();
+        let values: Vec<_> = names.iter().map(|name| json!({"type": "string", "value": name})).collect();
+        json!({"tagValues": values}).to_string()
     }
 
     fn search(&self, request: &Request) -> String {
