@@ -6,6 +6,7 @@ pub mod alerting;
 mod check;
 mod directory;
 pub mod discovery;
+mod entries;
 mod environment;
 mod faulty;
 mod files;

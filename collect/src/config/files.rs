@@ -2,7 +2,8 @@
 use std::path::Path;
 
 use super::http::{OAuth2, TlsConfig};
-use super::{HttpClientConfig, PrometheusConfig};
+use super::load::paths_of;
+use super::{HttpClientConfig, Loaded};
 
 /// A file that does not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,14 +13,23 @@ pub struct Missing {
     pub setting: &'static str,
 }
 
-impl PrometheusConfig {
+impl Loaded {
+    /// A sentence for each pattern of rule files or files with jobs that matches no file yet.
+    pub fn unmatched_patterns(&self) -> Vec<String> {
+        let is_unmatched =
+            |pattern: &&String| is_pattern(pattern) && paths_of(pattern).is_ok_and(|mut paths| paths.next().is_none());
+        let patterns = self.config.rule_files.iter().chain(&self.config.scrape_config_files);
+        patterns.filter(is_unmatched).map(|pattern| format!("{pattern} matches no file")).collect()
+    }
+
     /// Finds the missing files of a loaded configuration. Patterns may match nothing.
     pub fn missing_files(&self) -> Vec<Missing> {
-        let lists = [("rule_files", &self.rule_files), ("scrape_config_files", &self.scrape_config_files)];
+        let config = &self.config;
+        let lists = [("rule_files", &config.rule_files), ("scrape_config_files", &config.scrape_config_files)];
         let mut files: Vec<(&'static str, &String)> =
             lists.into_iter().flat_map(|(setting, paths)| paths.iter().map(move |path| (setting, path))).collect();
-        let jobs = self.scrape_configs.iter().map(|job| (&job.http, &job.discovery));
-        let sections = self.alerting.alertmanagers.iter().map(|section| (&section.http, &section.discovery));
+        let jobs = config.scrape_configs.iter().map(|job| (&job.http, &job.discovery));
+        let sections = config.alerting.alertmanagers.iter().map(|section| (&section.http, &section.discovery));
         for (http, discovery) in jobs.chain(sections) {
             add(http, &mut files);
             files.extend(discovery.file_sd_configs.iter().flat_map(|s| &s.files).map(|path| ("file_sd_configs", path)));
@@ -31,10 +41,15 @@ impl PrometheusConfig {
                 files.push(("kubeconfig_file", &source.kubeconfig_file));
             }
         }
-        let is_missing = |path: &str| !path.is_empty() && !path.contains(['*', '?', '[']) && !Path::new(path).exists();
+        self.remote_write.entries.iter().for_each(|entry| add(&entry.http, &mut files));
+        let is_missing = |path: &str| !path.is_empty() && !is_pattern(path) && !Path::new(path).exists();
         let missing = files.into_iter().filter(|(_, path)| is_missing(path));
         missing.map(|(setting, path)| Missing { path: path.clone(), setting }).collect()
     }
+}
+
+fn is_pattern(path: &str) -> bool {
+    path.contains(['*', '?', '['])
 }
 
 fn add<'c>(http: &'c HttpClientConfig, files: &mut Vec<(&'static str, &'c String)>) {

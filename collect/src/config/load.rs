@@ -13,7 +13,8 @@ use trine_store::model::signal::key_hash;
 use super::check::Checker;
 use super::faulty::{self, Sources};
 use super::foreign::misplaced_file;
-use super::{PrometheusConfig, RemoteWrites, ScrapeFile, environment, foreign_file};
+use super::notices::REMOTE_READ;
+use super::{PrometheusConfig, RemoteWrites, ScrapeFile, entries, environment, foreign_file};
 
 /// Size of the largest file that is read.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -30,6 +31,8 @@ pub struct Loaded {
     pub remote_write: RemoteWrites,
     /// Parts of the configuration that have no effect.
     pub notices: Vec<String>,
+    /// The notices about whole entries that do nothing. A node starts with them, but a check fails.
+    pub idle_entries: Vec<String>,
     /// Jobs that cannot run, and the reasons. All other jobs can.
     pub unsupported: Vec<(String, String)>,
     /// Names of external labels whose values come from the environment.
@@ -90,9 +93,12 @@ fn load_parts(path: &Path) -> (Loaded, Vec<FileError>) {
     let mut loader = Loader::default();
     let config = loader.config(path);
     let rule_files = loader.rule_files(&config.rule_files);
-    let Loader { errors, remote_write, notices, environment_labels, digest, .. } = loader;
+    let Loader { errors, remote_write, notices, idle_entries, environment_labels, digest, .. } = loader;
     let unsupported = unsupported(&config);
-    (Loaded { config, rule_files, remote_write, notices, unsupported, environment_labels, digest }, errors)
+    (
+        Loaded { config, rule_files, remote_write, notices, idle_entries, unsupported, environment_labels, digest },
+        errors,
+    )
 }
 
 /// Reads a configuration without the files that it names.
@@ -127,6 +133,7 @@ struct Loader {
     remote_write: RemoteWrites,
     errors: Vec<FileError>,
     notices: Vec<String>,
+    idle_entries: Vec<String>,
     environment_labels: BTreeSet<String>,
     /// Files that patterns have matched so far.
     files: BTreeSet<PathBuf>,
@@ -145,9 +152,15 @@ impl Loader {
         self.note(path, settle(&mut config, &unread, &path.display().to_string(), &mut jobs));
         self.expand_labels(&mut config);
         config.set_directory(directory);
+        if config.remote_read.0 && text.as_deref().is_some_and(entries::has_remote_read) {
+            self.idle_entries.push(REMOTE_READ.to_owned());
+        }
         if let Some(text) = text.filter(|_| config.remote_write.0) {
             self.remote_write = RemoteWrites::read(&text, directory, config.global.metric_name_validation_scheme);
             self.notices.extend(self.remote_write.notices());
+            for problem in self.remote_write.problems.clone() {
+                self.note_idle(problem);
+            }
         }
         self.notices.extend(config.ignored_sections());
         for path in self.matches(&config.scrape_config_files) {
@@ -204,7 +217,7 @@ impl Loader {
         let (document, next) = yaml::first_document(&text);
         if let Some(line) = next {
             let path = path.display();
-            self.notices.push(format!("{path}: the document that begins at line {line} has no effect"));
+            self.note_idle(format!("{path}: the document that begins at line {line} has no effect"));
         }
         Some(document.into_owned())
     }
@@ -213,9 +226,7 @@ impl Loader {
     fn matches(&mut self, patterns: &[String]) -> Vec<PathBuf> {
         let mut files = Vec::new();
         for pattern in patterns {
-            // Go has no `**`, and negates a class by `^`.
-            let translated = pattern.replace("**", "*").replace("[^", "[!");
-            match glob::glob(&translated) {
+            match paths_of(pattern) {
                 Ok(paths) => {
                     let room = FILES_MAX.saturating_sub(self.files.len());
                     let paths = paths.flatten().take(room + 1);
@@ -245,9 +256,19 @@ impl Loader {
         }
     }
 
+    fn note_idle(&mut self, notice: String) {
+        self.notices.push(notice.clone());
+        self.idle_entries.push(notice);
+    }
+
     fn note(&mut self, path: &Path, errors: Vec<yaml::Error>) {
         self.errors.extend(errors.into_iter().map(|error| FileError { path: path.to_owned(), error }));
     }
+}
+
+/// Go has no `**`, and negates a class by `^`.
+pub(super) fn paths_of(pattern: &str) -> Result<glob::Paths, glob::PatternError> {
+    glob::glob(&pattern.replace("**", "*").replace("[^", "[!"))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, yaml::Error> {

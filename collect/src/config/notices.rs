@@ -4,16 +4,14 @@ use std::net::IpAddr;
 use super::{Discovery, PrometheusConfig};
 use crate::relabel::Rule;
 
+pub(super) const REMOTE_READ: &str =
+    "remote_read has no effect, because queries read only Trine's own data; use `trine import`, and remove it";
+
 impl PrometheusConfig {
     /// A sentence for each section that neither a node nor the agent reads.
     pub fn ignored_sections(&self) -> Vec<String> {
         let has_query_log = !self.global.query_log_file.is_empty();
         let sections = [
-            (
-                self.remote_read.0,
-                "remote_read",
-                "queries read only Trine's own data; `trine import` brings a history in",
-            ),
             (
                 self.storage.0,
                 "storage",
@@ -25,7 +23,23 @@ impl PrometheusConfig {
             (has_query_log, "query_log_file", "Trine logs only slow queries; see docs/operations/slow-queries.md"),
         ];
         let present = sections.into_iter().filter(|(is_present, ..)| *is_present);
-        present.map(|(_, name, why)| format!("{name} has no effect, because {why}")).collect()
+        let others = present.map(|(_, name, why)| format!("{name} has no effect, because {why}"));
+        self.remote_read.0.then(|| REMOTE_READ.to_owned()).into_iter().chain(others).collect()
+    }
+
+    /// A sentence for each job that can never have a target.
+    pub fn jobs_without_targets(&self) -> Vec<String> {
+        let advice = "give it static_configs or a discovery, or remove it";
+        let idle = self.scrape_configs.iter().filter(|job| has_no_source(&job.discovery));
+        idle.map(|job| format!("the job {:?} at line {} has no targets; {advice}", job.job_name, job.place.line))
+            .collect()
+    }
+
+    /// The same for groups of Alertmanagers. The file that comes with Prometheus has such a group.
+    pub fn alertmanagers_without_targets(&self) -> Vec<String> {
+        let idle = self.alerting.alertmanagers.iter().filter(|section| has_no_source(&section.discovery));
+        idle.map(|section| format!("the group of Alertmanagers at line {} has no targets", section.place.line))
+            .collect()
     }
 
     /// A sentence for each job and group of Alertmanagers that names the machine of the program that reads the file.
@@ -40,6 +54,12 @@ impl PrometheusConfig {
             "which is another machine for each node of a cluster; write the host's name, unless Trine has one node";
         jobs.chain(alertmanagers).map(|(place, address)| format!("{place} names {address:?}, {advice}")).collect()
     }
+}
+
+fn has_no_source(discovery: &Discovery) -> bool {
+    let mut sources = discovery.clone();
+    sources.supported.static_configs.retain(|group| !group.targets.is_empty());
+    sources == Discovery::default()
 }
 
 /// The first loopback address that is called. A rule that sets the address comes before the listed targets.

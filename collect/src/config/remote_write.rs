@@ -7,18 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Uri};
-use trine_query::go::yaml;
 
+use super::entries::{self, ENTRIES_MAX};
 use super::{Duration, HttpClientConfig, Invalid, Place, Secret};
 use crate::names::NameScheme;
-use crate::relabel::Rule;
+use crate::relabel::{Action, Rule};
 use crate::secret::hide_password;
 use crate::section::Ignored;
 
 const VERSION_1: &str = "prometheus.WriteRequest";
 const VERSION_2: &str = "io.prometheus.write.v2.Request";
-/// Each entry reads all samples again.
-const ENTRIES_MAX: usize = 16;
 /// Headers that the protocol or the credentials set.
 const RESERVED: [&str; 8] = [
     "authorization",
@@ -45,6 +43,9 @@ section! {
         /// Hosted services take keys in the URL.
         pub url: Secret,
         pub name: String,
+        /// The log always quotes the receiver, but never a request.
+        #[serde(skip)]
+        pub failed_request_logging: Ignored,
         pub remote_timeout: Duration,
         pub headers: BTreeMap<String, Secret>,
         /// Rules for the labels of each series, after the external labels are added.
@@ -98,6 +99,7 @@ impl Default for RemoteWriteConfig {
         Self {
             url: Secret::default(),
             name: String::new(),
+            failed_request_logging: Ignored(false),
             remote_timeout: Duration(30_000),
             headers: BTreeMap::new(),
             write_relabel_configs: Vec::new(),
@@ -144,21 +146,26 @@ impl Default for MetadataConfig {
 impl RemoteWrites {
     /// Reads the section from the text of a whole file.
     pub(super) fn read(text: &str, directory: &Path, names: NameScheme) -> Self {
-        #[derive(serde::Deserialize)]
-        struct File {
-            remote_write: Option<Vec<RemoteWriteConfig>>,
-        }
         let mut section = Self::default();
-        let entries = yaml::read::<File>(text).map(|file| file.remote_write).unwrap_or_else(|error| {
+        let count = entries::count(text).unwrap_or_else(|error| {
             section.problems.push(format!("remote_write sends nothing: {error}"));
-            None
+            0
         });
+        if count > ENTRIES_MAX {
+            let why = format!("the max is {ENTRIES_MAX} entries");
+            section.problems.push(format!("remote_write sends nothing from entry {} on: {why}", ENTRIES_MAX + 1));
+        }
         let mut taken = BTreeSet::new();
-        for mut entry in entries.into_iter().flatten() {
+        for (number, read) in (1..=count).zip(entries::READERS) {
+            let mut entry = match read(text) {
+                Ok(entry) => entry,
+                Err(error) => {
+                    section.problems.push(format!("entry {number} of remote_write sends nothing: {error}"));
+                    continue;
+                }
+            };
             entry.http.set_directory(directory);
-            let checked = if section.entries.len() == ENTRIES_MAX {
-                Err(format!("the max is {ENTRIES_MAX} entries").into())
-            } else if !entry.name.is_empty() && !taken.insert(entry.name.clone()) {
+            let checked = if !entry.name.is_empty() && !taken.insert(entry.name.clone()) {
                 Err(format!("found multiple remote write configs with job name {:?}", entry.name).into())
             } else {
                 entry.settle(names)
@@ -173,11 +180,15 @@ impl RemoteWrites {
         section
     }
 
-    /// The problems, and a sentence for each setting that has another effect than in Prometheus.
+    /// Whether the file has no entry, not even a wrong one.
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.problems.is_empty()
+    }
+
+    /// A sentence for each setting that has another effect than in Prometheus.
     pub(super) fn notices(&self) -> impl Iterator<Item = String> {
         let newer = self.entries.iter().filter(|entry| entry.protobuf_message == VERSION_2);
-        let newer = newer.map(|entry| format!("remote_write at line {} uses protocol 1.0, not 2.0", entry.place.line));
-        self.problems.iter().cloned().chain(newer)
+        newer.map(|entry| format!("remote_write at line {} uses protocol 1.0, not 2.0", entry.place.line))
     }
 }
 
@@ -185,6 +196,13 @@ impl RemoteWriteConfig {
     /// The URL without its password and its query.
     pub fn shown_url(&self) -> String {
         hide_password(self.url.expose().split('?').next().unwrap_or_default())
+    }
+
+    /// Whether two stored series may reach the receiver with the same labels.
+    pub fn changes_labels(&self) -> bool {
+        let is_filter =
+            |rule: &Rule| matches!(rule.action, Action::Keep | Action::Drop | Action::KeepEqual | Action::DropEqual);
+        !self.write_relabel_configs.iter().all(is_filter)
     }
 
     /// The URL and the entry's own headers.
@@ -250,11 +268,25 @@ mod tests {
             ("{url: 'http://b', headers: {Authorization: x}}", "reserved header"),
             ("{url: 'http://b', queue_config: {max_shards: 0}}", "max_shards must be"),
             ("{url: 'http://b', write_relabel_configs: [{action: hashmod}]}", "non-zero modulus"),
+            ("{url: 'http://b', write_relabel_configs: [{action: dorp}]}", "did you mean \"drop\""),
+            ("{url: 'http://b', queue_config: {max_shards: '5'}}", "without quotes"),
+            ("{url: 'http://b', key_of_tomorrow: true}", "unknown field"),
+            ("http://b", "entry 2"),
         ] {
             let RemoteWrites { entries, problems } = read(&format!("- {{name: a, url: 'http://a'}}\n- {entry}"));
             assert_eq!((entries.len(), problems.len()), (1, 1), "{entry}: {problems:?}");
             assert!(problems[0].contains("line 4") && problems[0].contains(reason), "{problems:?}");
         }
+    }
+
+    #[test]
+    fn entries_behind_a_wrong_one_keep_its_anchors_and_at_most_16_count() {
+        let wrong = "- {url: 'http://a', queue_config: &queue {max_shards: 7}, typo: 1}\n";
+        let right = "- {url: 'http://b', queue_config: *queue, failed_request_logging: true}\n";
+        let RemoteWrites { entries, problems } = read(&format!("{wrong}{}", right.repeat(16)));
+        assert!(entries.len() == 15 && entries.iter().all(|entry| entry.queue_config.max_shards == 7), "{problems:?}");
+        assert!(problems.len() == 2 && problems[0].contains("from entry 17 on"), "{problems:?}");
+        assert!(read("  url: http://a").problems[0].contains("expected a list"));
     }
 
     #[test]

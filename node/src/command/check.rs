@@ -8,6 +8,7 @@ use trine_cli::admin::AdminFlags;
 use trine_cli::rules::check::CheckRulesFlags;
 use trine_cli::{NodeAddress, out};
 use trine_collect::config::{self, Loaded};
+use trine_collect::http::HttpClient;
 use trine_protocol::text::plural::counted;
 
 use crate::config::Config;
@@ -30,8 +31,8 @@ const CONFIG_EXAMPLES: &str = "Examples:
   # a node's own file, and the prometheus.yml that it names
   trine check config /etc/trine/trine.toml
 
-The exit status is 1 if the file has an error or a job that Trine cannot \
-run.";
+The exit status is 1 if the file has an error, or an entry that would do \
+nothing, such as a job that Trine cannot run or a wrong entry of remote_write.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CheckWhat {
@@ -49,6 +50,8 @@ pub(crate) enum CheckWhat {
     /// Check the flags and files of an agent. Starts nothing.
     Agent(Box<trine_agent::config::Options>),
     /// List weak points of all nodes: listeners without TLS, a weak cluster key, unused tokens, alerts that go nowhere.
+    ///
+    /// The exit status is 1 if a receiver of remote_write fails.
     Cluster(NodeAddress),
 }
 
@@ -114,12 +117,27 @@ fn check_prometheus(file: &Path, syntax_only: bool) -> Result<(), Error> {
     out::print(summary(file, &loaded))?;
     let mut problems: Vec<String> =
         loaded.unsupported.iter().map(|(job, reason)| format!("{job} does not run: {reason}")).collect();
+    problems.extend(loaded.idle_entries.iter().cloned());
+    problems.extend(loaded.config.jobs_without_targets());
     if !syntax_only {
         // Files with targets may be written later.
-        let missing = loaded.config.missing_files().into_iter().filter(|file| file.setting != "file_sd_configs");
-        problems.extend(missing.map(|file| format!("{}: {} does not exist", file.setting, file.path)));
+        let missing = loaded.missing_files().into_iter().filter(|file| file.setting != "file_sd_configs");
+        let missing: Vec<_> = missing.map(|file| format!("{}: {} does not exist", file.setting, file.path)).collect();
+        problems.extend(if missing.is_empty() { unusable_clients(&loaded) } else { missing });
     }
     if problems.is_empty() { Ok(()) } else { Err(failed(file, &problems)) }
+}
+
+/// A sentence for each entry whose certificates or credentials a node would refuse. Opens no connection.
+fn unusable_clients(loaded: &Loaded) -> Vec<String> {
+    let jobs = loaded.config.scrape_configs.iter().map(|job| ("the job", &job.http));
+    let alertmanagers = loaded.config.alerting.alertmanagers.iter().map(|section| ("alerting", &section.http));
+    let receivers = loaded.remote_write.entries.iter().map(|entry| ("remote_write", &entry.http));
+    let errors = jobs.chain(alertmanagers).chain(receivers).filter_map(|(entry, http)| {
+        let error = HttpClient::new(http).err()?;
+        Some(format!("{entry} at line {} cannot connect: {}", http.place.line, chain(&error)))
+    });
+    errors.collect()
 }
 
 fn failed(file: &Path, problems: &[String]) -> Error {
@@ -152,7 +170,10 @@ fn summary(file: &Path, loaded: &Loaded) -> String {
             format_args!("{path}: {} in {}", counted(rules(&file.groups), "rule[s]"), counted(groups, "group[s]")),
         );
     }
-    for notice in notices.iter().chain(&config.loopback_addresses()) {
+    // The error lists the idle entries.
+    let notices = notices.iter().filter(|notice| !loaded.idle_entries.contains(notice));
+    let more = [config.loopback_addresses(), config.alertmanagers_without_targets(), loaded.unmatched_patterns()];
+    for notice in notices.chain(more.iter().flatten()) {
         line(&mut text, format_args!("notice: {notice}"));
     }
     text
@@ -233,6 +254,36 @@ mod tests {
         let why = check("rule_files: [a.yml]", false).unwrap_err();
         assert!(why.ends_with("rule_files: a.yml does not exist"), "{why}");
         assert_eq!(check("rule_files: [a.yml]", true), Ok(()));
+    }
+
+    #[test]
+    fn an_entry_that_would_do_nothing_fails_although_a_node_starts_with_it() {
+        let entry = |fields: &str| format!("remote_write: [{{url: 'http://a'}}, {{url: 'http://b', {fields}}}]");
+        for (text, words) in [
+            (entry("write_relabel_configs: [{action: dorp}]"), "entry 2 of remote_write sends nothing"),
+            (entry("queue_config: {max_shards: '5'}"), "without quotes"),
+            (entry("key_of_tomorrow: 1"), "unknown field"),
+            (entry("google_iam: {}"), "google_iam is not supported"),
+            (entry("basic_auth: {username: u, password_file: p}"), "password_file: p does not exist"),
+            (entry("tls_config: {ca_file: bad.yml}"), "remote_write at line 1 cannot connect"),
+            ("remote_write: {url: 'http://a'}".to_owned(), "remote_write sends nothing"),
+            ("remote_read: [{url: 'http://a'}]".to_owned(), "remote_read has no effect"),
+            ("scrape_configs: [{job_name: a, static_configs: [{targets: []}]}]".to_owned(), "has no targets"),
+            ("global: {}\n---\nrule_files: []".to_owned(), "the document that begins at line 2"),
+        ] {
+            let why = check(&text, false).expect_err(&text);
+            assert!(why.starts_with("1 problem") && why.contains(words), "{text}: {why}");
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, &text).unwrap();
+            assert!(config::load(file.path()).is_ok(), "{text}");
+        }
+        for text in [
+            entry("failed_request_logging: true").as_str(),
+            "remote_write: []\nremote_read: []\nstorage: {tsdb: {}}\nrule_files: ['rules/*.yml']",
+            "alerting: {alertmanagers: [{static_configs: [{targets: []}]}]}",
+        ] {
+            assert_eq!(check(text, false), Ok(()), "{text}");
+        }
     }
 
     #[test]
