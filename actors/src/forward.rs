@@ -4,12 +4,16 @@
 mod counts;
 mod drive;
 mod encode;
+mod gather;
 mod horizon;
 mod position;
 mod receiver;
 mod requests;
+mod source;
+mod suspects;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,12 +26,14 @@ use trine_collect::scrape::{ScrapeEnv, Scraper};
 use trine_store::model::signal::key_hash;
 
 use self::drive::{Drive, Route};
+pub(crate) use self::gather::Gather;
 use self::horizon::Horizon;
 use self::position::Position;
 use self::receiver::Receiver;
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::host::level::Level;
+use crate::ingest::late::LateSamples;
 use crate::jobs::{InRestore, Job, JobSpec, Jobs, Next, Owner, Situation, cursor};
 use crate::meta::Setting;
 use crate::ruler::Ruler;
@@ -116,7 +122,7 @@ impl Forwarder {
             }
         }
         if after.receivers.is_empty() {
-            self.scraper.env().router.late.forget();
+            self.late().forget();
         }
         self.configured.store(Arc::new(after));
         sending.wake();
@@ -150,6 +156,15 @@ impl Forwarder {
 
     fn tenant(&self) -> &str {
         &self.context.config.ruler.tenant
+    }
+
+    fn late(&self) -> &LateSamples {
+        &self.scraper.env().router.late
+    }
+
+    /// Whether all nodes can gather shards, and read the positions of delayed jobs.
+    fn has_fourth_level(&self) -> bool {
+        self.context.meta().level >= Level::FOURTH
     }
 
     fn delay_ms(&self) -> i64 {

@@ -35,6 +35,7 @@ questions! {
     super::pools::ListPools => |node, question| question.answer(&node.context, &node.services).await;
     crate::deletion::lease::DeletionChanges => |node, question| question.answer(&node.context).await;
     crate::deletion::tenants::FollowTenant => |node, question| question.answer(&node.context).await;
+    crate::forward::Gather => |node, question| question.answer(&node.services.forwarder).await?;
 }
 
 fn read<Q: Numbered>(bytes: &[u8]) -> Result<Q, Refusal> {

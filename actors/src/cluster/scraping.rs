@@ -18,7 +18,13 @@ impl Cluster {
 
     /// Reasons why jobs may lack targets on this node, and why `remote_write` fails.
     pub fn scrape_troubles(&self) -> Vec<String> {
-        [self.services.scraper.troubles(), self.services.forwarder.troubles()].concat()
+        let failures = self.services.forwarder.failures().into_iter().map(|failure| failure.text);
+        self.services.scraper.troubles().into_iter().chain(failures).collect()
+    }
+
+    /// A sentence for each entry of `remote_write` that fails on any node.
+    pub async fn failing_receivers(&self) -> Vec<String> {
+        self.services.forwarder.failures_of_all().await
     }
 
     /// Metrics of `remote_write` on this node.

@@ -4,14 +4,20 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trine_collect::scrape::CountRow;
+use trine_store::model::signal::key_hash;
+use trine_store::tsdb::Batch;
 
 use super::Forwarder;
 use super::receiver::Receiver;
 use super::requests::Amount;
+use super::suspects::Suspects;
 use crate::host::clock::unix_ms;
+use crate::rpc::proto::{EntryFailure, ProgressRequest};
 
 /// Time for which the status pages show a trouble.
-const TROUBLE_FOR: Duration = Duration::from_secs(60);
+pub(super) const TROUBLE_FOR: Duration = Duration::from_secs(60);
+/// An entry counts as failing if it is further behind, as for the alert.
+const BEHIND_MS_MAX: i64 = 300_000;
 
 /// The state of one receiver on this node. Plain numbers count float samples, unless their names say otherwise.
 #[derive(Default)]
@@ -22,7 +28,13 @@ pub(super) struct State {
     pub(super) lost_since: BTreeMap<u32, Instant>,
     /// Time at which the entry has last led to this cluster.
     pub(super) looped: Option<Instant>,
+    /// The last loss or failed read, with the time until which it is shown.
     pub(super) trouble: Option<(Instant, String)>,
+    /// The same for a request that waits for its retry.
+    pub(super) retry: Option<(Instant, String)>,
+    pub(super) suspects: Suspects,
+    /// Range and batches of each shard's last stretch that was opened for a gathering node.
+    pub(super) batches: BTreeMap<u32, ((i64, i64), Vec<Batch>)>,
     pub(super) logged: Option<Instant>,
     pub(super) accepted: Amount,
     pub(super) failed: Amount,
@@ -48,6 +60,16 @@ impl State {
     pub(super) fn slowest_ms(&self) -> Option<i64> {
         self.sent_ms.values().min().copied()
     }
+
+    /// Continues "remote_write to URL". `due_ms` is the time up to which the samples should be sent.
+    pub(super) fn failure(&self, due_ms: Option<i64>) -> Option<String> {
+        if let Some((_, text)) = self.retry.iter().chain(&self.trouble).find(|(until, _)| Instant::now() < *until) {
+            return Some(text.clone());
+        }
+        let behind_ms = due_ms? - self.slowest_ms()?;
+        let is_behind = behind_ms > BEHIND_MS_MAX && self.looped.is_none();
+        is_behind.then(|| format!("is {} minutes behind; see docs/operations/remote-write.md", behind_ms / 60_000))
+    }
 }
 
 impl Forwarder {
@@ -61,21 +83,37 @@ impl Forwarder {
         if !rows.is_empty() || !configured.problems.is_empty() {
             rows.extend([
                 ("prometheus_remote_storage_highest_timestamp_in_seconds", Vec::new(), now_s),
-                ("trine_remote_write_late_samples_total", Vec::new(), self.scraper.env().router.late.count() as f64),
+                ("trine_remote_write_late_samples_total", Vec::new(), self.late().count() as f64),
                 ("trine_remote_write_unusable_entries", Vec::new(), configured.problems.len() as f64),
             ]);
         }
         rows
     }
 
-    /// A sentence for each entry that is wrong, or whose receiver has just failed.
-    pub(crate) fn troubles(&self) -> Vec<String> {
+    /// A sentence for each entry that is wrong, or whose receiver fails on this node.
+    pub(crate) fn failures(&self) -> Vec<EntryFailure> {
         let configured = self.configured.load();
+        let due_ms = self.now_ms().map(|now_ms| now_ms - self.delay_ms());
         let failing = configured.receivers.iter().filter_map(|receiver| {
-            let (_, text) = receiver.state().trouble.clone().filter(|(noted, _)| noted.elapsed() < TROUBLE_FOR)?;
-            Some(format!("remote_write to {} {text}", receiver.config.shown_url()))
+            let text = receiver.state().failure(due_ms)?;
+            Some(EntryFailure {
+                id: receiver.id,
+                text: format!("remote_write to {} {text}", receiver.config.shown_url()),
+            })
         });
-        configured.problems.iter().cloned().chain(failing).collect()
+        let wrong = |text: &String| EntryFailure { id: key_hash("", text.as_bytes()), text: text.clone() };
+        configured.problems.iter().map(wrong).chain(failing).collect()
+    }
+
+    /// A sentence for each entry that fails on any node. Each node sends other series, or none.
+    pub(crate) async fn failures_of_all(&self) -> Vec<String> {
+        if self.configured.load().section.is_empty() {
+            return Vec::new();
+        }
+        let replies = self.context.ask_each(self.context.live_others(), &ProgressRequest::default()).await;
+        let others = replies.into_iter().filter_map(|(_, reply)| reply.ok()).flat_map(|reply| reply.failures);
+        let by_entry: BTreeMap<u64, String> = others.chain(self.failures()).map(|one| (one.id, one.text)).collect();
+        by_entry.into_values().collect()
     }
 }
 

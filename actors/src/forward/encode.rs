@@ -2,14 +2,19 @@
 use prost::Message;
 use trine_collect::relabel::{LabelPairs, relabel};
 use trine_collect::remote_write::{EXEMPLAR, HISTOGRAM, SERIES, put_field, put_label, put_metadata, put_sample};
+use trine_protocol::remote_write::WriteRequest;
 use trine_query::promql::histogram::wire::HistogramMessage;
 use trine_store::memory::Account;
+use trine_store::model::STALE_NAN_BITS;
 use trine_store::model::signal::key_hash;
 use trine_store::part::SampleKind;
 use trine_store::tsdb::{FloatReader, MetricsView, Result, Series, SeriesSet};
+use xxhash_rust::xxh3::xxh3_64;
 
+use super::position::Position;
 use super::receiver::Receiver;
 use super::requests::{Amount, Encoded, EncodedSeries, REQUEST_BYTES_MAX};
+use super::source::Stop;
 
 /// Schema of native histograms with custom buckets, which protocol 1.0 cannot carry.
 const CUSTOM_SCHEMA: i32 = -53;
@@ -23,7 +28,13 @@ struct Records {
     exemplars: Vec<(i64, Vec<u8>)>,
 }
 
-pub(super) fn series(set: SeriesSet, tenant: &str, receiver: &Receiver, memory: &Account) -> Result<Encoded> {
+pub(super) fn series(
+    set: SeriesSet,
+    tenant: &str,
+    stretch: &Position,
+    receiver: &Receiver,
+    memory: &Account,
+) -> Result<Encoded> {
     let _listed = memory.charge((set.len() * size_of::<Series>()) as u64)?;
     let all: Vec<Series> = set.collect();
     let mut out = Encoded::new(memory.open());
@@ -32,7 +43,8 @@ pub(super) fn series(set: SeriesSet, tenant: &str, receiver: &Receiver, memory: 
     let mut labels = LabelPairs::default();
     let mut message = Vec::new();
     for series in &all {
-        out.custom_histograms += records.read(series, &mut reader, receiver)?;
+        let range_ms = stretch.series_range_ms(series.labels.as_bytes());
+        out.custom_histograms += records.read(series, range_ms, &mut reader, receiver)?;
         let amount = records.amount();
         if amount.total() == 0 {
             continue;
@@ -51,20 +63,65 @@ pub(super) fn series(set: SeriesSet, tenant: &str, receiver: &Receiver, memory: 
         labels.sort();
         message.clear();
         labels.iter().for_each(|(name, value)| put_label(&mut message, name, value));
+        let (hash, sent_hash) = (key_hash(tenant, series.labels.as_bytes()), xxh3_64(&message));
         let start = out.bytes.len();
         records.write(&mut message, &mut out.bytes);
-        let hash = key_hash(tenant, series.labels.as_bytes());
-        out.series.push(EncodedSeries { hash, bytes: start..out.bytes.len(), amount });
-        out.held.set((out.bytes.capacity() + out.series.capacity() * size_of::<EncodedSeries>()) as u64)?;
+        out.series.push(EncodedSeries { hash, sent_hash, bytes: start..out.bytes.len(), amount });
+        out.charge()?;
     }
     out.series.sort_unstable_by_key(|series| series.hash);
     Ok(out)
 }
 
+/// Makes one series of all those that have the same labels, with its records in the order of time.
+pub(super) fn merged(parts: &[Encoded], memory: &Account) -> std::result::Result<Encoded, Stop> {
+    let mut all: Vec<(&EncodedSeries, &[u8])> = Vec::new();
+    for part in parts {
+        all.extend(part.series.iter().map(|series| (series, &part.bytes[series.bytes.clone()])));
+    }
+    // The stored hash decides between two values at one time, so a repeat sends the same one.
+    all.sort_unstable_by_key(|(series, _)| (series.sent_hash, series.hash));
+    let mut out = Encoded::new(memory.open());
+    let mut message = Vec::new();
+    for members in all.chunk_by(|a, b| a.0.sent_hash == b.0.sent_hash) {
+        let mut request = WriteRequest::default();
+        for (_, bytes) in members {
+            request.merge(*bytes).map_err(|_| Stop::Unreadable)?;
+        }
+        message.clear();
+        for label in &request.timeseries.first().ok_or(Stop::Unreadable)?.labels {
+            put_label(&mut message, &label.name, &label.value);
+        }
+        let (records, clashing) = Records::merged(&request);
+        out.clashing += clashing;
+        let (hash, start) = (members[0].0.sent_hash, out.bytes.len());
+        records.write(&mut message, &mut out.bytes);
+        out.series.push(EncodedSeries {
+            hash,
+            sent_hash: hash,
+            bytes: start..out.bytes.len(),
+            amount: records.amount(),
+        });
+        out.charge()?;
+    }
+    Ok(out)
+}
+
 impl Records {
-    /// Returns the number of histograms that the protocol cannot carry.
-    fn read(&mut self, series: &Series, reader: &mut FloatReader, receiver: &Receiver) -> Result<u64> {
+    /// Reads a closed range. Returns the number of histograms that the protocol cannot carry.
+    fn read(
+        &mut self,
+        series: &Series,
+        (first_ms, last_ms): (i64, i64),
+        reader: &mut FloatReader,
+        receiver: &Receiver,
+    ) -> Result<u64> {
+        // The selection has the stretches of all jobs.
+        let is_inside = |time_ms: &i64| (first_ms..=last_ms).contains(time_ms);
         series.read(reader, &mut self.times_ms, &mut self.values)?;
+        let mut times_ms = self.times_ms.iter();
+        self.values.retain(|_| times_ms.next().is_some_and(is_inside));
+        self.times_ms.retain(is_inside);
         self.exemplars.clear();
         if receiver.config.send_exemplars && series.has(SampleKind::Exemplar) {
             series.blobs_into(SampleKind::Exemplar, &mut self.exemplars)?;
@@ -77,12 +134,46 @@ impl Records {
                 self.histograms.append(&mut of_kind);
             }
         }
+        self.exemplars.retain(|(time_ms, _)| is_inside(time_ms));
+        self.histograms.retain(|(time_ms, _)| is_inside(time_ms));
         self.histograms.sort_by_key(|(time_ms, _)| *time_ms);
         let count = self.histograms.len();
         self.histograms.retain(|(_, bytes)| {
             HistogramMessage::decode(&**bytes).is_ok_and(|message| message.schema != CUSTOM_SCHEMA)
         });
         Ok((count - self.histograms.len()) as u64)
+    }
+
+    /// Keeps one sample for each time, because a receiver refuses a second one. Counts the other values, too.
+    fn merged(request: &WriteRequest) -> (Self, u64) {
+        let mut records = Self::default();
+        let mut floats: Vec<(i64, u64)> = Vec::new();
+        for series in &request.timeseries {
+            floats.extend(series.samples.iter().map(|sample| (sample.timestamp, sample.value.to_bits())));
+            records.histograms.extend(series.histograms.iter().map(|one| (one.timestamp, one.encode_to_vec())));
+            records.exemplars.extend(series.exemplars.iter().map(|one| (one.timestamp, one.encode_to_vec())));
+        }
+        records.exemplars.sort();
+        records.exemplars.dedup();
+        let mut clashing = 0;
+        records.histograms.sort_by_key(|(time_ms, _)| *time_ms);
+        records.histograms.dedup_by(|later, first| {
+            clashing += u64::from(later.0 == first.0 && later.1 != first.1);
+            later.0 == first.0
+        });
+        // The end of one series yields to a sample of its successor.
+        floats.sort_by_key(|(time_ms, bits)| (*time_ms, *bits == STALE_NAN_BITS));
+        floats.dedup();
+        for (time_ms, bits) in floats {
+            let has_histogram = records.histograms.binary_search_by_key(&time_ms, |(other_ms, _)| *other_ms).is_ok();
+            if has_histogram || records.times_ms.last() == Some(&time_ms) {
+                clashing += u64::from(bits != STALE_NAN_BITS);
+            } else {
+                records.times_ms.push(time_ms);
+                records.values.push(f64::from_bits(bits));
+            }
+        }
+        (records, clashing)
     }
 
     fn amount(&self) -> Amount {

@@ -18,9 +18,10 @@ use trine_bucket::Signer;
 use trine_collect::config::{Invalid, RemoteWriteConfig};
 use trine_collect::http::{HttpClient, HttpError, HttpLimits};
 
-use super::counts::State;
-use super::position::Position;
+use super::counts::{State, TROUBLE_FOR};
 use super::requests::{Cuts, Encoded};
+use super::suspects::Standing;
+use super::verdict::{Refusal, Verdict};
 use crate::error::chain;
 use crate::host::clock::unix_ms;
 
@@ -29,7 +30,7 @@ const CLUSTER_HEADER: &str = "x-trine-forwarded-by";
 /// An entry that has led to this cluster is tried again after this time, because its name may lead elsewhere by then.
 const SKIP_FOR: Duration = Duration::from_secs(5 * 60);
 /// Shards of a node that have a batch in memory.
-const SHARDS_AT_ONCE: usize = 3;
+pub(super) const SHARDS_AT_ONCE: usize = 3;
 const REQUESTS_AT_ONCE_MAX: u64 = 32;
 /// Halvings within the units of one batch. A receiver that refuses everything must not get each series alone.
 const HALVINGS_MAX: i64 = 256;
@@ -53,10 +54,22 @@ pub(super) struct Receiver {
     state: Mutex<State>,
 }
 
+/// The stretch that a batch belongs to.
+#[derive(Clone, Copy)]
+pub(super) struct Stretch {
+    pub(super) end_ms: i64,
+    /// Size of its units.
+    pub(super) samples_max: u64,
+    /// Whether the receiver may have any part of it already.
+    pub(super) is_repeat: bool,
+}
+
 /// One batch on its way.
 struct Delivery {
     encoded: Encoded,
+    /// The cuts of the series in good standing, which come first.
     cuts: Cuts,
+    good_count: usize,
     end_ms: i64,
     halvings_left: AtomicI64,
 }
@@ -112,23 +125,34 @@ impl Receiver {
 
     /// Notes a trouble for the status pages, and logs it once a minute. `text` continues "remote_write to URL".
     pub(super) fn complain(&self, text: String) {
+        self.log(&text);
+        self.state().trouble = Some((Instant::now() + TROUBLE_FOR, text));
+    }
+
+    fn log(&self, text: &str) {
         let mut state = self.state();
         if state.logged.is_none_or(|logged| logged.elapsed() >= LOG_EVERY) {
             state.logged = Some(Instant::now());
             warn!(url = self.config.shown_url(), "remote_write {text}");
         }
-        state.trouble = Some((Instant::now(), text));
     }
 
     /// Returns once the receiver has accepted or finally refused each series.
-    pub(super) async fn deliver(&self, encoded: Encoded, stretch: Position, is_repeat: bool) -> Result<(), JoinError> {
-        self.state().dropped += encoded.dropped;
-        self.state().custom_histograms += encoded.custom_histograms;
-        let cuts = encoded.cut(stretch.samples_max);
-        let delivery =
-            Arc::new(Delivery { encoded, cuts, end_ms: stretch.open_ms, halvings_left: HALVINGS_MAX.into() });
-        let mut left: Vec<Parcel> =
-            delivery.cuts.requests.iter().map(|series| Parcel { series: series.clone(), is_repeat }).collect();
+    pub(super) async fn deliver(&self, mut encoded: Encoded, stretch: Stretch) -> Result<(), JoinError> {
+        self.count_left_out(&encoded);
+        let (good_count, alone_end) = self.sort_by_standing(&mut encoded);
+        let cuts = encoded.cut(0..good_count, stretch.samples_max);
+        let alone = (good_count..alone_end).map(|series| series..series + 1);
+        let refused = encoded.cut(alone_end..encoded.series.len(), stretch.samples_max).requests;
+        let requests = refused.into_iter().chain(alone).chain(cuts.requests.clone());
+        let mut left: Vec<Parcel> = requests.map(|series| Parcel { series, is_repeat: stretch.is_repeat }).collect();
+        let delivery = Arc::new(Delivery {
+            encoded,
+            cuts,
+            good_count,
+            end_ms: stretch.end_ms,
+            halvings_left: HALVINGS_MAX.into(),
+        });
         let mut open = FuturesUnordered::new();
         loop {
             while (open.len() as u64) < REQUESTS_AT_ONCE_MAX
@@ -141,6 +165,30 @@ impl Receiver {
         }
     }
 
+    fn count_left_out(&self, encoded: &Encoded) {
+        self.state().dropped += encoded.dropped;
+        self.state().custom_histograms += encoded.custom_histograms;
+        self.state().failed.samples += encoded.clashing;
+        if encoded.clashing > 0 {
+            let why = "write_relabel_configs gives the same labels to series with different values at one time";
+            self.complain(format!("has lost samples: {why}; keep a label that tells them apart"));
+        }
+    }
+
+    /// Puts the suspects last. Returns the ends of the series that are good, and of those that travel alone.
+    fn sort_by_standing(&self, encoded: &mut Encoded) -> (usize, usize) {
+        let suspects = &mut self.state().suspects;
+        suspects.expire();
+        let mut by_standing = [Vec::new(), Vec::new(), Vec::new()];
+        for series in encoded.series.drain(..) {
+            by_standing[suspects.standing(series.hash) as usize].push(series);
+        }
+        let good_count = by_standing[Standing::Good as usize].len();
+        let alone_end = good_count + by_standing[Standing::Alone as usize].len();
+        encoded.series.extend(by_standing.into_iter().flatten());
+        (good_count, alone_end)
+    }
+
     /// Retries a request until the answer is final. Returns its halves if they must go one by one.
     async fn send(&self, delivery: &Arc<Delivery>, mut parcel: Parcel) -> Result<Option<[Parcel; 2]>, JoinError> {
         let _open = self.open_requests.acquire().await;
@@ -149,6 +197,8 @@ impl Receiver {
         let amount = delivery.encoded.amount(parcel.series.clone());
         let queue = &self.config.queue_config;
         let mut backoff_ms = queue.min_backoff.0;
+        let mut halves = None;
+        let mut is_retried = false;
         for attempt in 0u64.. {
             if (1..unix_ms().saturating_sub(delivery.end_ms as u64)).contains(&queue.sample_age_limit.0) {
                 self.state().too_old += amount.samples;
@@ -156,7 +206,11 @@ impl Receiver {
             }
             let (reason, asked_pause) = match self.post(body.clone(), attempt).await {
                 Ok(answer) if answer.status().is_success() => {
-                    self.state().accept(amount, body.len());
+                    let mut state = self.state();
+                    state.accept(amount, body.len());
+                    if parcel.series.start >= delivery.good_count {
+                        delivery.encoded.series[parcel.series].iter().for_each(|one| state.suspects.accept(one.hash));
+                    }
                     break;
                 }
                 Ok(answer)
@@ -171,61 +225,74 @@ impl Receiver {
                     }
                     break;
                 }
-                Ok(answer) if self.is_final(answer.status()) => return Ok(self.refused(delivery, parcel, &answer)),
-                Ok(answer) => (describe(&answer), retry_after(&answer)),
+                Ok(answer) => {
+                    let text = String::from_utf8_lossy(answer.body());
+                    let has_several_series = parcel.series.len() > 1;
+                    let refusal = Refusal { status: answer.status(), text: &text, attempt, has_several_series };
+                    match refusal.verdict(queue.retry_on_http_429) {
+                        Verdict::Retry => (describe(&refusal), retry_after(&answer)),
+                        verdict => {
+                            halves = self.refused(delivery, parcel, &refusal, verdict);
+                            break;
+                        }
+                    }
+                }
                 Err(error) => {
                     self.client.turn().await;
                     (chain(&error), None)
                 }
             };
             parcel.is_repeat = true;
+            is_retried = true;
             self.state().retried += amount.samples;
             self.state().looped = None;
-            self.complain(format!("has to retry: {reason}"));
             backoff_ms = backoff_ms.min(queue.max_backoff.0).max(BACKOFF_MS_MIN);
-            tokio::time::sleep(Duration::from_millis(backoff_ms).max(asked_pause.unwrap_or_default())).await;
+            let pause = Duration::from_millis(backoff_ms).max(asked_pause.unwrap_or_default());
+            let text = format!("has to retry: {reason}");
+            self.log(&text);
+            self.state().retry = Some((Instant::now() + pause.min(RETRY_AFTER_MAX) + TROUBLE_FOR, text));
+            tokio::time::sleep(pause).await;
             backoff_ms = backoff_ms.saturating_mul(2);
         }
-        Ok(None)
-    }
-
-    /// Whether a status is about the samples. A wrong password or path is retried, so it loses nothing until it is corrected.
-    fn is_final(&self, status: StatusCode) -> bool {
-        matches!(status.as_u16(), 400 | 409 | 413 | 422)
-            || status == StatusCode::TOO_MANY_REQUESTS && !self.config.queue_config.retry_on_http_429
+        if is_retried {
+            self.state().retry = None;
+        }
+        Ok(halves)
     }
 
     /// Halves a refused request while a half may still be accepted, and counts it otherwise.
-    fn refused(&self, delivery: &Delivery, parcel: Parcel, answer: &Response<Bytes>) -> Option<[Parcel; 2]> {
+    fn refused(
+        &self,
+        delivery: &Delivery,
+        parcel: Parcel,
+        refusal: &Refusal<'_>,
+        verdict: Verdict,
+    ) -> Option<[Parcel; 2]> {
         let Parcel { series, is_repeat } = parcel;
-        let text = String::from_utf8_lossy(answer.body());
-        let status = answer.status();
-        let is_conflict = status == StatusCode::CONFLICT;
-        let is_known = is_repeat
-            && (is_conflict || ["out of order", "out-of-order", "duplicate"].iter().any(|words| text.contains(words)));
+        let is_known = is_repeat && refusal.is_conflict();
         let middle = Some(series.start.midpoint(series.end)).filter(|middle| *middle > series.start);
-        let middle = if status == StatusCode::PAYLOAD_TOO_LARGE
-            || text.contains("err-mimir-distributor-max-write-message-size")
-        {
-            delivery.cuts.border(&series).or(middle)
-        } else if is_conflict || text.contains("err-mimir-") || status == StatusCode::TOO_MANY_REQUESTS {
-            // Thanos and Mimir have kept the good samples, and a receiver that throttles wants no more requests.
-            None
-        } else {
-            let within_unit =
-                || middle.filter(|_| !is_known && delivery.halvings_left.fetch_sub(1, Ordering::Relaxed) > 0);
-            delivery.cuts.border(&series).or_else(within_unit)
+        let middle = match verdict {
+            Verdict::TooLarge => delivery.cuts.border(&series).or(middle),
+            Verdict::AllRefused if series.start < delivery.good_count => {
+                let within_unit =
+                    || middle.filter(|_| !is_known && delivery.halvings_left.fetch_sub(1, Ordering::Relaxed) > 0);
+                delivery.cuts.border(&series).or_else(within_unit)
+            }
+            Verdict::AllRefused | Verdict::Final | Verdict::Retry => None,
         };
         if let Some(middle) = middle {
             return Some([series.start..middle, middle..series.end].map(|series| Parcel { series, is_repeat }));
         }
-        let amount = delivery.encoded.amount(series);
+        let amount = delivery.encoded.amount(series.clone());
         if is_known {
             self.state().repeated += amount.samples;
-        } else {
-            self.state().failed += amount;
-            self.complain(format!("has lost samples: {}", describe(answer)));
+            return None;
         }
+        if verdict == Verdict::AllRefused && series.len() == 1 {
+            self.state().suspects.refuse(delivery.encoded.series[series.start].hash);
+        }
+        self.state().failed += amount;
+        self.complain(format!("has lost samples: {}", describe(refusal)));
         None
     }
 
@@ -268,9 +335,9 @@ fn compress(plain: &[u8]) -> Bytes {
     body.into()
 }
 
-fn describe(answer: &Response<Bytes>) -> String {
-    let text: String = String::from_utf8_lossy(answer.body()).trim().chars().take(300).collect();
-    format!("the receiver answered {}: {text:?}", answer.status())
+fn describe(refusal: &Refusal<'_>) -> String {
+    let text: String = refusal.text.trim().chars().take(300).collect();
+    format!("the receiver answered {}: {text:?}", refusal.status)
 }
 
 fn retry_after(answer: &Response<Bytes>) -> Option<Duration> {

@@ -3,15 +3,17 @@
 //! Prometheus refuses a whole request for one sample that it has already. So requests consist of *units*, which every leader
 //! cuts alike, also after a split. The receiver then has all of a unit or none of it. A unit is a slot, halved by further
 //! bits of the series' hashes until it fits a request.
+use std::collections::HashSet;
 use std::ops::{AddAssign, Range};
 
-use trine_store::memory::Charge;
+use serde::{Deserialize, Serialize};
+use trine_store::memory::{Charge, Exceeded};
 use trine_store::model::signal::slot_of_hash;
 
 /// Size of a request before compression, unless it has a single series.
 pub(super) const REQUEST_BYTES_MAX: usize = 2 << 20;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Amount {
     pub(super) samples: u64,
     pub(super) histograms: u64,
@@ -41,11 +43,17 @@ pub(super) struct Encoded {
     pub(super) dropped: u64,
     /// Histograms that the protocol cannot carry.
     pub(super) custom_histograms: u64,
+    /// Samples whose time has another value in a series that relabelling has given the same labels.
+    pub(super) clashing: u64,
     pub(super) held: Charge,
 }
 
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct EncodedSeries {
+    /// Hash of the stored labels. A merged series has its `sent_hash` here.
     pub(super) hash: u64,
+    /// Hash of the labels that the receiver gets.
+    pub(super) sent_hash: u64,
     pub(super) bytes: Range<usize>,
     pub(super) amount: Amount,
 }
@@ -59,13 +67,31 @@ pub(super) struct Cuts {
 
 impl Encoded {
     pub(super) fn new(held: Charge) -> Self {
-        Self { bytes: Vec::new(), series: Vec::new(), dropped: 0, custom_histograms: 0, held }
+        Self { bytes: Vec::new(), series: Vec::new(), dropped: 0, custom_histograms: 0, clashing: 0, held }
     }
 
-    pub(super) fn cut(&self, samples_max: u64) -> Cuts {
+    pub(super) fn charge(&mut self) -> Result<(), Exceeded> {
+        self.held.set((self.bytes.capacity() + self.series.capacity() * size_of::<EncodedSeries>()) as u64)
+    }
+
+    /// Copies the series that are sent with one of these hashes.
+    pub(super) fn copy_of(&self, sent_hashes: &HashSet<u64>) -> Result<Self, Exceeded> {
+        let mut copy = Self::new(self.held.account().open());
+        for series in self.series.iter().filter(|series| sent_hashes.contains(&series.sent_hash)) {
+            let start = copy.bytes.len();
+            copy.bytes.extend_from_slice(&self.bytes[series.bytes.clone()]);
+            copy.series.push(EncodedSeries { bytes: start..copy.bytes.len(), ..series.clone() });
+        }
+        copy.charge()?;
+        Ok(copy)
+    }
+
+    /// Cuts a range of the series, which must be in the order of their hashes.
+    pub(super) fn cut(&self, series: Range<usize>, samples_max: u64) -> Cuts {
+        let first = series.start;
         let fits = |(samples, bytes): (u64, usize)| samples <= samples_max && bytes <= REQUEST_BYTES_MAX;
         let mut left: Vec<_> =
-            self.series.chunk_by(|a, b| slot_of_hash(a.hash) == slot_of_hash(b.hash)).rev().collect();
+            self.series[series].chunk_by(|a, b| slot_of_hash(a.hash) == slot_of_hash(b.hash)).rev().collect();
         let mut cuts = Cuts::default();
         let mut request_size = (0, 0);
         while let Some(unit) = left.pop() {
@@ -77,7 +103,7 @@ impl Encoded {
                 left.extend([high, low]);
                 continue;
             }
-            let start = cuts.requests.last().map_or(0, |request| request.end);
+            let start = cuts.requests.last().map_or(first, |request| request.end);
             cuts.unit_starts.push(start);
             request_size = (request_size.0 + size.0, request_size.1 + size.1);
             match cuts.requests.last_mut().filter(|_| fits(request_size)) {

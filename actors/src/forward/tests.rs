@@ -2,19 +2,21 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use proptest::prelude::*;
+use prost::Message;
 use trine_collect::config::{Duration, RemoteWriteConfig, Secret};
+use trine_protocol::remote_write::{Sample, TimeSeries, WriteRequest};
 use trine_store::memory::Account;
+use trine_store::model::STALE_NAN_BITS;
 use trine_test_kit::Mock;
 use trine_test_kit::mock::reply;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::position::Position;
-use super::receiver::Receiver;
+use super::encode;
+use super::receiver::{Receiver, Stretch};
 use super::requests::{Amount, Encoded, EncodedSeries};
-use crate::jobs::cursor::{self, Progress};
+use super::suspects::Standing;
 
-const STRETCH: Position = Position { sent_ms: 1, open_ms: 2, samples_max: 100 };
+const SAMPLES_MAX: u64 = 100;
 
 /// Hashes in 64 slots. The first slot needs several requests.
 fn hashes() -> BTreeSet<u64> {
@@ -29,6 +31,7 @@ fn encoded(hashes: impl IntoIterator<Item = u64>) -> Encoded {
         out.bytes.extend(hash.to_le_bytes());
         out.series.push(EncodedSeries {
             hash,
+            sent_hash: hash,
             bytes: start..start + 8,
             amount: Amount { samples: 2, ..Amount::default() },
         });
@@ -65,7 +68,7 @@ impl Strict {
 
     /// Returns the series that the receiver has, and the samples that count as lost.
     async fn deliver(&self, encoded: Encoded, is_repeat: bool) -> (usize, u64) {
-        self.receiver.deliver(encoded, STRETCH, is_repeat).await.unwrap();
+        self.receiver.deliver(encoded, Stretch { end_ms: 2, samples_max: SAMPLES_MAX, is_repeat }).await.unwrap();
         (self.stored.lock().unwrap().len(), self.receiver.state().failed.samples)
     }
 }
@@ -74,7 +77,7 @@ impl Strict {
 async fn a_repeat_in_other_batches_completes_a_stretch_that_was_sent_in_part() {
     let strict = Strict::start(|_| None);
     let first = encoded(hashes());
-    let requests = first.cut(STRETCH.samples_max).requests;
+    let requests = first.cut(0..600, SAMPLES_MAX).requests;
     assert!(requests.iter().all(|request| request.len() <= 50));
     let delivered: Vec<u64> = requests.into_iter().step_by(2).flatten().map(|n| first.series[n].hash).collect();
     strict.stored.lock().unwrap().extend(&delivered);
@@ -99,6 +102,7 @@ async fn failures_of_the_receiver_lose_nothing() {
         let strict = Strict::start(move |_| first.lock().unwrap().take());
         assert_eq!(strict.deliver(encoded(hashes()), false).await, (600, 0), "{status}");
         assert!(strict.mock.requests().iter().any(|request| request.header("retry-attempt") == "1"));
+        assert_eq!(strict.receiver.state().failure(None), None, "{status}");
     }
     let strict = Strict::start(|series| (series.len() > 3).then_some((413, "")));
     assert_eq!(strict.deliver(encoded(hashes()), false).await, (600, 0));
@@ -121,20 +125,83 @@ async fn samples_beyond_the_age_limit_are_counted_and_not_sent() {
     assert_eq!(strict.receiver.state().too_old, 1200);
 }
 
-#[test]
-fn a_position_keeps_its_bytes() {
-    assert_eq!(cursor::key(Position::KIND, 7)[..], [0x80, 1, 7, 0, 0, 0, 0, 0, 0, 0]);
-    let bytes = [1, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 100, 0, 0, 0, 0, 0, 0, 0];
-    assert_eq!((&STRETCH.to_register()[..], Position::from_register(&bytes).unwrap()), (&bytes[..], STRETCH));
+#[tokio::test]
+async fn a_limit_of_series_costs_no_second_request_and_stops_nothing() {
+    let mimir = "the tenant exceeded the active series limit, set to 9 (err-mimir-max-active-series)";
+    for (status, text) in [
+        (429, mimir),
+        (529, mimir),
+        (429, "tenant is above active series limit"),
+        (400, "user=a: per-user series limit of 9 exceeded, please contact administrator to raise it"),
+        (400, "user=a: per-metric series limit of 9 exceeded for metric m"),
+        (400, "user=a: err: out of bounds. timestamp=2027-01-01T00:00:00Z, series={a=\"b\"}"),
+        (400, "series has too many labels (actual: 31, limit: 30) series: 'm'"),
+    ] {
+        let over: BTreeSet<u64> = hashes().into_iter().step_by(20).collect();
+        let strict =
+            Strict::start(move |series| series.iter().any(|hash| over.contains(hash)).then_some((status, text)));
+        strict.deliver(encoded(hashes()), false).await;
+        let requests = encoded(hashes()).cut(0..600, SAMPLES_MAX).requests;
+        assert_eq!(strict.mock.requests().len(), requests.len(), "{text}");
+        assert!(strict.receiver.state().failure(None).unwrap().starts_with("has lost samples"), "{text}");
+    }
 }
 
-proptest! {
-    #[test]
-    fn any_bytes_are_a_position_or_an_error(version in 0..3u8, rest in prop::collection::vec(any::<u8>(), 0..40)) {
-        let bytes = [&[version], &rest[..]].concat();
-        match Position::from_register(&bytes) {
-            Ok(position) => prop_assert!(bytes.starts_with(&position.to_register())),
-            Err(_) => prop_assert!(version != 1 || rest.len() < 24),
-        }
+#[tokio::test]
+async fn a_request_beyond_the_burst_size_is_halved() {
+    for text in [
+        "the tenant exceeded the ingestion burst size limit, set to 60 (err-mimir-tenant-max-ingestion-rate)",
+        "ingestion rate limit (10) exceeded while adding 100 samples and 0 metadata",
+    ] {
+        let mut strict = Strict::start(move |series| (series.len() > 30).then_some((429, text)));
+        strict.receiver.config.queue_config.max_backoff = Duration(10);
+        assert_eq!(strict.deliver(encoded(hashes()), false).await, (600, 0), "{text}");
     }
+}
+
+#[tokio::test]
+async fn refused_series_are_remembered_until_the_receiver_accepts_them() {
+    let bad: Arc<Mutex<BTreeSet<u64>>> = Arc::new(Mutex::new(hashes().into_iter().step_by(20).collect()));
+    let shared = bad.clone();
+    let strict = Strict::start(move |series| {
+        let bad = shared.lock().unwrap();
+        series.iter().any(|hash| bad.contains(hash)).then_some((400, "no"))
+    });
+    let stretch = async || {
+        strict.stored.lock().unwrap().clear();
+        let before = strict.mock.requests().len();
+        let (stored, _) = strict.deliver(encoded(hashes()), false).await;
+        (stored, strict.mock.requests().len() - before)
+    };
+    let good = hashes().into_iter().filter(|hash| !bad.lock().unwrap().contains(hash));
+    let plain = encoded(good).cut(0..570, SAMPLES_MAX).requests.len();
+    assert_eq!(stretch().await.0, 570);
+    // A series that was refused only once does not suffer from the others.
+    let healed = bad.lock().unwrap().pop_first().unwrap();
+    assert_eq!(stretch().await, (571, plain + 30));
+    let (stored, requests) = stretch().await;
+    assert!(stored == 571 && requests <= plain + 2, "{stored} {requests}");
+    assert_eq!(strict.receiver.state().suspects.standing(healed), Standing::Good);
+    bad.lock().unwrap().clear();
+    assert_eq!(stretch().await.0, 600);
+}
+
+#[test]
+fn series_with_the_same_labels_become_one_in_the_order_of_time() {
+    let stale = f64::from_bits(STALE_NAN_BITS);
+    let series = |samples: &[(i64, f64)]| TimeSeries {
+        samples: samples.iter().map(|&(timestamp, value)| Sample { value, timestamp }).collect(),
+        ..TimeSeries::of(&[("__name__", "m")], 0.0, 0)
+    };
+    let part = |hash, samples: &[(i64, f64)]| {
+        let bytes = WriteRequest::of(vec![series(samples)]).encode_to_vec();
+        let series = vec![EncodedSeries { hash, sent_hash: 9, bytes: 0..bytes.len(), amount: Amount::default() }];
+        Encoded { bytes, series, ..Encoded::new(Account::unbounded().open()) }
+    };
+    let parts =
+        [part(2, &[(2, 2.0), (4, 4.0), (5, 50.0), (6, 6.0)]), part(1, &[(1, 1.0), (4, stale), (5, 5.0), (6, 6.0)])];
+    let merged = encode::merged(&parts, &Account::unbounded()).unwrap();
+    let expected = series(&[(1, 1.0), (2, 2.0), (4, 4.0), (5, 5.0), (6, 6.0)]);
+    assert_eq!(WriteRequest::decode(&merged.plain(0..1)[..]).unwrap().timeseries, [expected]);
+    assert_eq!((merged.series.len(), merged.clashing), (1, 1));
 }

@@ -98,7 +98,7 @@ impl Router {
             Some(left_out) => left_out.complete(outcome),
             None => outcome,
         };
-        self.late.took(handle.shard, &part, &self.context.config.ruler.tenant, outcome.accepted);
+        self.late.took(handle.shard, &part, &self.context.config.ruler.tenant, &outcome);
         if outcome.accepted > 0 && self.context.config.spread_bytes_per_second > 0 {
             self.hot.took(handle.shard, &part);
         }

@@ -16,7 +16,9 @@ use trine_store::shard::PartOutcome;
 use super::ClusterEnv;
 use crate::context::NodeContext;
 use crate::error::WriteError;
+use crate::ingest::late::LateSamples;
 use crate::ingest::sample_parts::Parts;
+use crate::meta::Setting;
 
 /// Time for the write of all parts together. After it, only the parts of slow shards keep their memory.
 const TOGETHER_PATIENCE: Duration = Duration::from_secs(2);
@@ -44,9 +46,9 @@ pub(super) async fn store(
         return 0;
     }
     until_rules_are_known(&env.context).await;
-    let (context, owner) = (env.context.clone(), tenant.clone());
+    let (context, late, owner) = (env.context.clone(), env.router.late.clone(), tenant.clone());
     // The scrapes hold the memory of the parts.
-    let split = move || (parts(&context, &owner, &scrapes), scrapes);
+    let split = move || (parts(&context, &late, &owner, &scrapes), scrapes);
     let split = if count > INLINE_SAMPLES_MAX { env.context.pool.run(split).await } else { Ok(split()) };
     let Ok(((parts, dropped), scrapes)) = split else { return 0 };
     intake.count_dropped(tenant, Signal::Metrics, &dropped);
@@ -108,18 +110,23 @@ async fn write_alone(
 }
 
 /// Splits the scrapes of a tenant by shard, without the facts that its rules drop.
-fn parts(context: &NodeContext, tenant: &str, scrapes: &[Samples]) -> (Vec<(u32, Bytes)>, Dropped) {
+fn parts(context: &NodeContext, late: &LateSamples, tenant: &str, scrapes: &[Samples]) -> (Vec<(u32, Bytes)>, Dropped) {
     let rules = context.drops(tenant);
     let mut dropper = rules.as_deref().and_then(|rules| rules.dropper(Signal::Metrics));
     let mut drops = |key: &[u8], time_ms: i64, item: Item<'_>| {
-        let is_sample =
-            matches!(item, Item::Float(_) | Item::Blob(SampleKind::IntHistogram | SampleKind::FloatHistogram, _));
-        dropper.as_mut().is_some_and(|dropper| dropper.select(key) && dropper.drops_at(time_ms, is_sample))
+        dropper.as_mut().is_some_and(|dropper| dropper.select(key) && dropper.drops_at(time_ms, is_sample(item)))
     };
     let demotions = context.meta.get().and_then(|meta| meta.demotions.borrow().of(tenant));
     let mut parts = Parts::new(tenant, 0, |slot| context.shard_of(slot));
+    let is_forwarded = tenant == context.config.ruler.tenant && late.is_counting();
+    // A job gets its own delay before its samples are late.
+    let young_ms = context.meta().setting(Setting::RemoteWriteDelay) as i64 * 3 / 4;
     for scrape in scrapes {
-        let mut write = |hash, key: &[u8], time_ms, item: Item<'_>| {
+        let scraped_ms = if is_forwarded { scrape.scraped_ms() } else { None };
+        let mut write = |hash, key: &[u8], time_ms: i64, item: Item<'_>| {
+            if let Some(scraped_ms) = scraped_ms.filter(|scraped_ms| *scraped_ms != time_ms && is_sample(item)) {
+                late.ages.note(hash, key, time_ms, scraped_ms, young_ms);
+            }
             parts.write_hashed(hash, key, |part: &mut MetricsPartBuilder, series| match item {
                 Item::Float(bits) => part.floats(series, std::iter::once((time_ms, bits))),
                 Item::Blob(kind, payload) => part.blob(series, kind, time_ms, payload),
@@ -136,6 +143,10 @@ fn parts(context: &NodeContext, tenant: &str, scrapes: &[Samples]) -> (Vec<(u32,
         scrape.families().iter().for_each(|family| parts.metadata(family));
     }
     (parts.finish(), dropper.map(Dropper::finish).unwrap_or_default())
+}
+
+fn is_sample(item: Item<'_>) -> bool {
+    matches!(item, Item::Float(_) | Item::Blob(SampleKind::IntHistogram | SampleKind::FloatHistogram, _))
 }
 
 /// Gives the samples of a scrape without their demoted labels. Several lines may then have one series, so the end of one

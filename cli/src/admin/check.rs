@@ -1,6 +1,7 @@
 //! `trine check cluster`.
-use trine_protocol::admin::{AdminAccess, AdminToken};
+use trine_protocol::admin::{AdminAccess, AdminCluster, AdminToken};
 use trine_protocol::credentials::EXPIRY_NOTICE_MS;
+use trine_protocol::text::columns::printable;
 
 use super::super::out;
 use super::Client;
@@ -13,10 +14,18 @@ const UNUSED_MS: u64 = 86_400_000;
 pub(super) async fn run(client: &Client) -> Result<(), Error> {
     let access: AdminAccess = client.get("/admin/v1/access").await?;
     let tokens: Vec<AdminToken> = client.get("/admin/v1/tokens").await?;
-    let found = findings(&access, &tokens, u64::try_from(now_ms()).unwrap_or(0));
-    match found.is_empty() {
-        true => out::line("no weak points found"),
-        false => out::print(found.iter().map(|finding| format!("- {finding}\n")).collect::<String>()),
+    let AdminCluster { failing_receivers, .. } = client.get("/admin/v1/cluster").await?;
+    let mut found = findings(&access, &tokens, u64::try_from(now_ms()).unwrap_or(0));
+    found.extend(failing_receivers.iter().map(|text| printable(text)));
+    if found.is_empty() {
+        return out::line("no weak points found");
+    }
+    out::print(found.iter().map(|finding| format!("- {finding}\n")).collect::<String>())?;
+    // A weak point may be a choice, but a failing receiver never is.
+    if failing_receivers.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::Admin("remote_write does not deliver all samples; see docs/operations/remote-write.md".to_owned()))
     }
 }
 

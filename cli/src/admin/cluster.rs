@@ -77,7 +77,8 @@ fn table(cluster: &AdminCluster, nodes: &[AdminNode], shards: &[AdminShard]) -> 
         ),
         format!("metadata leader {}  {health}", cluster.metadata_leader.as_deref().unwrap_or("NONE")),
     ];
-    lines.extend(cluster.warnings.iter().map(|warning| format!("WARNING: {}", printable(warning))));
+    let warnings = cluster.warnings.iter().chain(&cluster.failing_receivers);
+    lines.extend(warnings.map(|warning| format!("WARNING: {}", printable(warning))));
     format!("{}\n\n{}\n{}", lines.join("\n"), node_table(nodes), shard_table(shards))
 }
 

@@ -26,6 +26,9 @@ pub struct AdminCluster {
     #[serde(default)]
     #[schema(required)]
     pub warnings: Vec<String>,
+    /// A sentence for each entry of `remote_write` that is wrong, or whose receiver fails on any node.
+    #[serde(default)]
+    pub failing_receivers: Vec<String>,
 }
 
 fn full_weight() -> u32 {

@@ -20,7 +20,8 @@ const PANICKED: &str = "This node has met a defect since its start. Find `panick
 #[async_trait]
 impl ClusterAdmin for ClusterBackend {
     async fn cluster(&self) -> AdminCluster {
-        let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
+        let meta = self.cluster.meta();
+        let (nodes, failing_receivers) = tokio::join!(self.cluster.nodes(), self.cluster.failing_receivers());
         let leader_of = |shard: u32| replicas_of(&nodes, shard).into_iter().find(|(_, r)| r.leads);
         let lacks_blocks = |shard: &u32| leader_of(*shard).is_some_and(|(_, replica)| replica.blocks_lost > 0);
         let warnings = [
@@ -50,6 +51,7 @@ impl ClusterAdmin for ClusterBackend {
                 .chain(meta.unscheduled_tier())
                 .chain(super::expiry::warnings(&self.cluster.expiry()))
                 .collect(),
+            failing_receivers,
         }
     }
 

@@ -5,6 +5,7 @@ use trine_test_kit::mock::reply;
 use trine_test_kit::{Cluster, Mock, now_ms, until};
 
 use super::{compressed, decompressed, set, values};
+use crate::backup::trine;
 use crate::peers::TIMEOUT;
 use crate::peers::scraping::{config_file, query, write};
 
@@ -96,6 +97,17 @@ async fn a_receiver_gets_the_series_of_the_tenant_as_its_entry_says() {
         push(tenant, WriteRequest::of(vec![late.clone()])).await;
     }
     assert_eq!(values(node, "trine_remote_write_late_samples_total").await, [1.0]);
+    // Fluent Bit repeats an unchanged sample with its old time, beside new ones. A flush makes the shards forget it.
+    for round in 0..3 {
+        let names = (0..40).map(|n| format!("fresh_{n}"));
+        let fresh = names.map(|name| TimeSeries::of(&[("__name__", name.as_str())], 1.0, now_ms() + 60_000 + round));
+        push("default", WriteRequest::of(fresh.chain([float("private"), late.clone()]).collect())).await;
+        assert_eq!(values(node, "trine_remote_write_late_samples_total").await, [1.0], "{round}");
+        if round == 1 {
+            cluster.flush().await;
+        }
+    }
+    trine(&cluster, "status", 0, &["WARNING: remote_write at line 12 sends nothing"]).await;
     set(&cluster, json!({"remote_write.enabled": "false"})).await;
     until_values("prometheus_remote_storage_samples_total", &[]).await;
 }

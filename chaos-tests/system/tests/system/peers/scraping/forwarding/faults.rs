@@ -2,26 +2,22 @@
 //!
 //! A gate before Prometheus fails half of the requests before each fault, so that the fault meets a half-sent stretch.
 //! `TRINE_LONG=1` plays 20 minutes with 100 targets, ten kills and the default delay.
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::json;
-use trine_protocol::remote_read::{LabelMatcher, Query, ReadRequest, ReadResponse};
-use trine_protocol::remote_write::TimeSeries;
 use trine_store::model::STALE_NAN_BITS;
 use trine_store::model::signal::key_hash;
 use trine_test_kit::mock::reply;
 use trine_test_kit::{Cluster, Http, Mock, now_ms, own_address, until};
 
-use super::{compressed, decompressed, set, values};
+use super::{HEADERS, samples, set, values};
 use crate::peers::scraping::{config_file, page, until_up, write};
 use crate::peers::{admin, prometheus, settled_cluster};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
-const HEADERS: [(&str, &str); 2] = [("content-type", "application/x-protobuf"), ("content-encoding", "snappy")];
 /// The results of the second group are older than the short form's delay.
 const RULES: &str = "groups:
 - {name: now, rules: [{record: 'orders:sum', expr: 'sum by (item) (orders_total)'}, {alert: Up, expr: 'up == 1'}]}
@@ -47,6 +43,15 @@ struct Gate {
 
 #[tokio::test]
 async fn prometheus_ends_with_exactly_the_samples_of_the_cluster() {
+    play(false).await;
+}
+
+#[tokio::test]
+async fn prometheus_ends_with_the_samples_of_series_that_relabelling_joins() {
+    play(true).await;
+}
+
+async fn play(drops_pod: bool) {
     let shape = match std::env::var_os("TRINE_LONG") {
         Some(_) => Shape { targets: 100, interval_s: 5, delay_s: 60, kills: 10, outage_s: 300, duration_s: 1200 },
         None => Shape { targets: 8, interval_s: 1, delay_s: 3, kills: 3, outage_s: 10, duration_s: 0 },
@@ -65,16 +70,13 @@ async fn prometheus_ends_with_exactly_the_samples_of_the_cluster() {
     // One series of each page ends every few seconds.
     let shop = Mock::start(|_| {
         let items = (0..40).chain([now_ms() / 7000]);
-        page(
-            &items
-                .map(|item| format!("orders_total{{item=\"{item}\"}} {}\n", now_ms() % 9973 + item))
-                .collect::<String>(),
-        )
+        let orders = items.map(|item| format!("orders_total{{item=\"{item}\"}} {}\n", now_ms() % 9973 + item));
+        page(&format!("{}load{{pod=\"{}\"}} {}\n", orders.collect::<String>(), now_ms() / 2000, now_ms() % 9973))
     });
-    write(&file, &config(&shape, shape.targets + 1, &shop, &proxy));
+    write(&file, &config(&shape, shape.targets + 1, &shop, &proxy, drops_pod));
     let start_ms = now_ms();
     until_up(&cluster.http, shape.targets + 1).await;
-    write(&file, &config(&shape, shape.targets, &shop, &proxy));
+    write(&file, &config(&shape, shape.targets, &shop, &proxy, drops_pod));
     until_sent(&cluster, now_ms()).await;
 
     for round in 0..shape.kills {
@@ -102,8 +104,8 @@ async fn prometheus_ends_with_exactly_the_samples_of_the_cluster() {
     let end_ms = now_ms().max(start_ms + 1000 * shape.duration_s as i64);
     until_sent(&cluster, end_ms).await;
     none_is_late_or_lost(&cluster).await;
-    let (ours, theirs) =
-        (samples(&cluster.http, end_ms, Some("cluster=eu ")).await, samples(&receiver, end_ms, None).await);
+    let ours = samples(&cluster.http, end_ms, Some("cluster=eu "), drops_pod.then_some("pod")).await;
+    let theirs = samples(&receiver, end_ms, None, None).await;
     for labels in ours.keys().chain(theirs.keys()) {
         assert_eq!(ours.get(labels), theirs.get(labels), "{labels}");
     }
@@ -114,16 +116,18 @@ async fn prometheus_ends_with_exactly_the_samples_of_the_cluster() {
     println!("{} samples in {} series are equal", ours.values().flatten().count(), ours.len());
 }
 
-fn config(shape: &Shape, targets: usize, shop: &Mock, proxy: &Mock) -> String {
+fn config(shape: &Shape, targets: usize, shop: &Mock, proxy: &Mock, drops_pod: bool) -> String {
     let groups: Vec<_> =
         (0..targets).map(|n| json!({"targets": [shop.address], "labels": {"n": n.to_string()}})).collect();
     let interval = format!("{}s", shape.interval_s);
     let queue = json!({"batch_send_deadline": "3s", "max_samples_per_send": 3 * shape.targets, "max_backoff": "1s"});
+    let rules = if drops_pod { json!([{"action": "labeldrop", "regex": "pod"}]) } else { json!([]) };
+    let url = format!("{}/api/v1/write", proxy.url);
     let config = json!({
         "global": {"scrape_interval": interval, "evaluation_interval": interval, "external_labels": {"cluster": "eu"}},
         "rule_files": ["rules.yml"],
         "scrape_configs": [{"job_name": "shop", "static_configs": groups}],
-        "remote_write": [{"url": format!("{}/api/v1/write", proxy.url), "queue_config": queue}],
+        "remote_write": [{"url": url, "queue_config": queue, "write_relabel_configs": rules}],
     });
     config.to_string()
 }
@@ -181,22 +185,4 @@ async fn none_is_late_or_lost(cluster: &Cluster) {
     for metric in ["trine_remote_write_late_samples_total", "prometheus_remote_storage_samples_failed_total"] {
         assert_eq!(of_all(cluster, metric).await, [0.0; 3], "{metric}");
     }
-}
-
-/// Times and bits by series. Remote read has the stale markers.
-async fn samples(server: &Http, end_ms: i64, added_label: Option<&str>) -> BTreeMap<String, Vec<(i64, u64)>> {
-    let matchers = vec![LabelMatcher { kind: 2, name: "__name__".into(), value: ".+".into() }];
-    let query = Query { start_timestamp_ms: end_ms - 3_600_000, end_timestamp_ms: end_ms, matchers };
-    let request = ReadRequest { queries: vec![query], accepted_response_types: Vec::new() };
-    let answer: ReadResponse =
-        decompressed(&server.post("/api/v1/read", &HEADERS, compressed(&request)).await.success().unwrap().body);
-    let pair = |series: &TimeSeries| {
-        let labels = series.labels.iter().map(|label| format!("{}={} ", label.name, label.value));
-        let labels: BTreeSet<String> = labels.chain(added_label.map(str::to_owned)).collect();
-        (
-            labels.into_iter().collect(),
-            series.samples.iter().map(|sample| (sample.timestamp, sample.value.to_bits())).collect(),
-        )
-    };
-    answer.results[0].timeseries.iter().filter(|series| !series.samples.is_empty()).map(pair).collect()
 }
