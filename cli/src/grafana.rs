@@ -6,6 +6,7 @@ mod api;
 mod dashboards;
 mod files;
 mod link;
+mod scrape;
 mod sources;
 mod starts;
 mod trial;
@@ -27,7 +28,7 @@ use super::out;
 use crate::client::sign_in::{CONNECTION, SignIn};
 use crate::client::url::with_scheme;
 use crate::error::Error;
-use crate::moment::Moment;
+use crate::moment::{Moment, seconds};
 
 /// Longest wait for one answer.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -77,6 +78,9 @@ pub struct GrafanaFlags {
     /// Start of the data for trying the links.
     #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
+    /// Scrape interval of the data sources for metrics [default: that of each tenant's slowest job].
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    pub(crate) scrape_interval: Option<f64>,
     /// Environment variable of Grafana with a token for the cluster [default: TRINE_TOKEN if the cluster requires tokens].
     #[arg(long, value_name = "NAME", value_parser = variable, conflicts_with = "grafana_url")]
     pub(crate) token_variable: Option<String>,
@@ -125,12 +129,21 @@ async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
     if range_ms.0 >= now_ms {
         return Err(Error::Grafana("--start must be in the past".into()));
     }
+    let given_s = flags.scrape_interval.map(|interval_s| interval_s.ceil() as u64);
+    let configured_s = scrape::configured_s(&client).await;
     let mut tenants = Vec::new();
     for name in tenant_names(flags, &overview)? {
         let has_data = with_data(&overview).any(|tenant| *tenant == name);
-        let ways = ways_of(&name, has_data, &Trial::new(client.for_tenant(Some(&name)), range_ms)).await?;
-        tenants.push(Tenant { name, ways });
+        let client = client.for_tenant(Some(&name));
+        let known_s =
+            if given_s.is_none() && has_data { scrape::measured_s(&client, range_ms).await? } else { given_s };
+        let scrape_s = known_s.unwrap_or(configured_s);
+        let ways = ways_of(&name, has_data, &Trial::new(client, range_ms, scrape_s)).await?;
+        tenants.push(Tenant { name, ways, scrape_s });
     }
+    let intervals: Vec<_> =
+        tenants.iter().map(|tenant| format!("{} for {}", tenant.time_interval(), tenant.name)).collect();
+    out::note(format_args!("Scrape intervals: {}. --scrape-interval sets another.", intervals.join(", ")))?;
     let watched = watched_tenant(&client, &tenants, &overview, range_ms).await?;
     let dashboards = dashboards::all(watched, &ui.url);
     let token_variable = flags.token_variable.as_deref().or(overview.access.required.then_some(TOKEN_VARIABLE));
@@ -206,10 +219,13 @@ async fn watched_tenant<'a>(
     overview: &Overview,
     range_ms: (i64, i64),
 ) -> Result<&'a str, Error> {
-    let mut names: Vec<&str> = tenants.iter().map(|tenant| tenant.name.as_str()).collect();
-    names.sort_by_key(|name| *name != TENANT_OWN);
-    for name in names.iter().filter(|name| with_data(overview).any(|tenant| tenant == **name)) {
-        let trial = Trial::new(client.for_tenant(Some(name)), range_ms);
+    let mut tenants: Vec<&Tenant> = tenants.iter().collect();
+    tenants.sort_by_key(|tenant| tenant.name != TENANT_OWN);
+    for Tenant { name, scrape_s, .. } in tenants.iter().copied() {
+        if !with_data(overview).any(|tenant| tenant == name) {
+            continue;
+        }
+        let trial = Trial::new(client.for_tenant(Some(name)), range_ms, *scrape_s);
         if !trial.has_series(dashboards::SIGN_OF_NODES, range_ms.1).await? {
             continue;
         }
@@ -231,7 +247,7 @@ async fn watched_tenant<'a>(
         "Dashboards: none of these tenants has the metrics of the nodes. Set telemetry.ingest_own = true and include the \
          tenant trine, or scrape /metrics of each node.",
     )?;
-    Ok(names.first().copied().unwrap_or(TENANT_DEFAULT))
+    Ok(tenants.first().copied().map_or(TENANT_DEFAULT, |tenant| tenant.name.as_str()))
 }
 
 /// The links of a tenant that were tried, and the ways that were found.

@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn names_of_tenants_stay_text_in_yaml() {
         let names = ["007", "true", "no", "null", "1e3", "*a", "!a", "'a'", "-"];
-        let tenants = names.map(|name| Tenant { name: name.to_owned(), ways: link::usual() });
+        let tenants = names.map(|name| Tenant { name: name.to_owned(), ways: link::usual(), scrape_s: 15 });
         let document = data_sources(&tenants, &CONNECTION);
         assert_eq!(serde_saphyr::from_str::<Json>(&yaml(&document).unwrap()).unwrap(), document);
     }
@@ -125,7 +125,7 @@ mod tests {
     fn a_grafana_keeps_its_default_data_source() {
         let dir = tempfile::tempdir().unwrap();
         let is_default = || {
-            let tenants = [Tenant { name: TENANT_DEFAULT.to_owned(), ways: Vec::new() }];
+            let tenants = [Tenant { name: TENANT_DEFAULT.to_owned(), ways: Vec::new(), scrape_s: 15 }];
             write_folder(dir.path(), None, &tenants, &CONNECTION, &[]).unwrap();
             std::fs::read_to_string(dir.path().join("datasources/trine.yaml")).unwrap().contains("isDefault")
         };

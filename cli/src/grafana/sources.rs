@@ -21,6 +21,17 @@ const TAGS_RANGE_S: u32 = 7 * 24 * 3600;
 pub(super) struct Tenant {
     pub(super) name: String,
     pub(super) ways: Vec<Way>,
+    pub(super) scrape_s: u64,
+}
+
+impl Tenant {
+    /// The scrape interval as Grafana reads it: with only one unit.
+    pub(super) fn time_interval(&self) -> String {
+        match self.scrape_s % 60 {
+            0 => format!("{}m", self.scrape_s / 60),
+            _ => format!("{}s", self.scrape_s),
+        }
+    }
 }
 
 /// The way from Grafana to the cluster. It holds no token.
@@ -95,7 +106,12 @@ pub(super) fn of_tenant(tenant: &Tenant, connection: &Connection<'_>) -> [Json; 
         }
         source
     };
-    let metrics = json!({"httpMethod": "POST", "prometheusType": "Prometheus", "prometheusVersion": "2.50.1"});
+    let metrics = json!({
+        "httpMethod": "POST",
+        "prometheusType": "Prometheus",
+        "prometheusVersion": "2.50.1",
+        "timeInterval": tenant.time_interval(),
+    });
     let traces = json!({
         "httpMethod": "GET",
         "streamingEnabled": {"search": connection.can_stream(), "metrics": connection.can_stream()},

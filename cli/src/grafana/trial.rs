@@ -12,8 +12,6 @@ use crate::client::{Client, Failure};
 /// Time before and after a start in which a link looks for data.
 pub(super) const AROUND_MINUTES: i64 = 5;
 const AROUND_MS: i64 = AROUND_MINUTES * 60_000;
-/// Value of `$__rate_interval` for a short range, with Grafana's default scrape interval.
-const RATE_INTERVAL: &str = "1m";
 
 /// The result for one link.
 #[derive(Debug)]
@@ -38,11 +36,13 @@ enum Click {
 pub(super) struct Trial {
     client: Client,
     range_ms: (i64, i64),
+    /// Value of `$__rate_interval` for a short range.
+    rate_interval: String,
 }
 
 impl Trial {
-    pub(super) fn new(client: Client, range_ms: (i64, i64)) -> Self {
-        Self { client, range_ms }
+    pub(super) fn new(client: Client, range_ms: (i64, i64), scrape_s: u64) -> Self {
+        Self { client, range_ms, rate_interval: format!("{}s", scrape_s.saturating_mul(4)) }
     }
 
     /// Tries every link. Returns `None` if the tenant has no data in the range.
@@ -95,7 +95,7 @@ impl Trial {
 
     /// Whether a PromQL query of Grafana has a result around a time.
     pub(super) async fn has_series(&self, query: &str, time_ms: i64) -> Result<bool, Failure> {
-        let query = query.replace("$__rate_interval", RATE_INTERVAL).replace("$__range", "1h");
+        let query = query.replace("$__rate_interval", &self.rate_interval).replace("$__range", "1h");
         let (start, end) = (seconds(time_ms - AROUND_MS), seconds(time_ms + AROUND_MS));
         let parameters = [("query", &*query), ("start", &start), ("end", &end), ("step", "15")];
         let answer: Json = self.client.get("/api/v1/query_range", &parameters).await?;

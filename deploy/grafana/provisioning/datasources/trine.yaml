@@ -11,6 +11,7 @@ datasources:
     httpMethod: POST
     prometheusType: Prometheus
     prometheusVersion: "2.50.1"
+    timeInterval: 1m
     httpHeaderName1: X-Scope-OrgID
     manageAlerts: true
     httpHeaderName2: X-Trine-Rules
@@ -161,6 +162,7 @@ datasources:
     httpMethod: POST
     prometheusType: Prometheus
     prometheusVersion: "2.50.1"
+    timeInterval: 15s
     httpHeaderName1: X-Scope-OrgID
     manageAlerts: true
     httpHeaderName2: X-Trine-Rules
@@ -349,6 +351,7 @@ datasources:
     httpMethod: POST
     prometheusType: Prometheus
     prometheusVersion: "2.50.1"
+    timeInterval: 15s
     httpHeaderName1: X-Scope-OrgID
     manageAlerts: true
     httpHeaderName2: X-Trine-Rules

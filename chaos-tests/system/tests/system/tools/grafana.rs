@@ -5,7 +5,9 @@ pub(crate) mod pods;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use trine_test_kit::{Cluster, until};
+use trine_protocol::remote_write::{Sample, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
+use trine_test_kit::{Cluster, now_ms, until};
 
 use self::mock::{Grafana, TOKEN};
 use super::demo::{PATIENCE, data, ends, trine};
@@ -43,6 +45,45 @@ fn source(file: &str, uid: &str) -> Json {
     let document: Json = serde_saphyr::from_str(file).unwrap();
     let found = document["datasources"].as_array().unwrap().iter().find(|source| source["uid"] == uid);
     found.unwrap_or_else(|| panic!("no {uid} in {file}")).clone()
+}
+
+#[tokio::test]
+async fn the_scrape_interval_is_that_of_the_slowest_job() {
+    let node = Cluster::one(&[]).await;
+    // Each run of 40 samples ends at one of the ages.
+    for (tenant, metric, job, interval_s, ages_s) in [
+        ("mixed", "up", "node", 15, &[0][..]),
+        ("mixed", "up", "snmp", 90, &[0]),
+        ("outage", "up", "node", 30, &[0, 1_500]),
+        ("sdk", "target_info", "shop", 60, &[0]),
+        ("fast", "up", "node", 5, &[0]),
+    ] {
+        let now_ms = now_ms();
+        let times_ms = ages_s
+            .iter()
+            .rev()
+            .flat_map(|age_s| (0..40_i64).rev().map(move |n| now_ms - (age_s + n * interval_s) * 1000 - n % 3 * 20));
+        let samples = times_ms.map(|timestamp| Sample { value: 1.0, timestamp }).collect();
+        let series = TimeSeries { samples, ..TimeSeries::of(&[("__name__", metric), ("job", job)], 0.0, 0) };
+        let body = snappy::body(&WriteRequest::of(vec![series]));
+        node.http.post("/api/v1/write", &[("x-scope-orgid", tenant)], body).await.success().unwrap();
+    }
+    let intervals = |more: &[&str]| {
+        let dir = node.dir().join("intervals");
+        let tenants = ["--tenant=mixed", "--tenant=outage", "--tenant=sdk", "--tenant=fast"];
+        ends(0, trine(&node, &["grafana", "--dir"]).arg(&dir).args(tenants).args(more));
+        let file = read(dir.join(FILES[0]));
+        let of = |suffix| source(&file, &format!("trine-metrics{suffix}"))["jsonData"]["timeInterval"].clone();
+        json!(["", "-mixed", "-outage", "-sdk", "-fast"].map(of))
+    };
+    // The overview of tenants follows the writes.
+    until("the measured intervals", PATIENCE, || {
+        let found = intervals(&[]);
+        let is_right = found == json!(["1m", "90s", "30s", "1m", "15s"]);
+        std::future::ready(if is_right { Ok(()) } else { Err(found.to_string()) })
+    })
+    .await;
+    assert_eq!(intervals(&["--scrape-interval", "2m"]), json!(["2m", "2m", "2m", "2m", "2m"]));
 }
 
 /// Compares `deploy/grafana` with a new output, or writes it if `TRINE_FIX` is set.
