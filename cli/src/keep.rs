@@ -76,7 +76,7 @@ struct AddFlags {
     /// Keep only this share of them.
     #[arg(long, value_name = "PERCENT", value_parser = share::parse)]
     share: Option<f64>,
-    /// Only show its share of the last day's bytes.
+    /// Only show its share of the last day's bytes, and the services whose lines have no trace id.
     #[arg(long)]
     dry_run: bool,
     /// Override objections, such as over 20% of the bytes.

@@ -1,4 +1,5 @@
 //! Fragments that copy traces and their lines for another tenant (`docs/formats/keeping.md`). They need feature level 3.
+mod ids;
 pub(crate) mod parts;
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use trine_store::limits::LineTombstones;
 use trine_store::rows::TraceId;
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use self::ids::ids_in;
 use crate::error::{Error, Result};
 use crate::savings::{KEEP_RULES_MAX, SHARE_ALL};
 

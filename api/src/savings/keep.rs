@@ -1,6 +1,7 @@
 //! `/trine/v1/keep`: the rules that keep traces beyond their retention, and the keeping of one trace.
 mod check;
 pub(crate) mod rules;
+mod services;
 pub(crate) mod trace;
 
 use axum::Router;

@@ -1,7 +1,5 @@
 //! Checks that rules and single traces share.
-use trine_query::fragment::filter::TRACE_ID_LABELS;
 use trine_query::logql::local::check_kept_lines;
-use trine_query::logql::{self, Direction, LogQuery, LogValue};
 use trine_query::promql::format_duration_ms;
 use trine_store::model::Signal;
 use trine_store::model::tenant::Companion;
@@ -9,41 +7,8 @@ use trine_store::model::tenant::Companion;
 use crate::error::ApiError;
 use crate::request::call::Call;
 
-/// Time for a search that decides nothing.
-const SEARCH_MS: i64 = 5_000;
-
 pub(super) fn logs(query: &str) -> Result<(), ApiError> {
     check_kept_lines(query).map_err(|error| ApiError::BadRequest(format!("the query for logs: {error}")))
-}
-
-/// Returns a warning unless a query finds a line with a trace id. The lack would otherwise show only after the expiry.
-pub(super) async fn trace_ids(call: &Call, query: &str, (start_ns, end_ns): (i64, i64)) -> Option<String> {
-    let listed = call.list("logql", query);
-    let ctx = call.api.listed_context(Some(&listed), &call.tenant, Some(SEARCH_MS), true);
-    let has_line = async |stage: String| -> Result<bool, ApiError> {
-        let query = format!("{}{stage}", logql::parse(query)?);
-        let search = LogQuery {
-            query,
-            start_ns,
-            end_ns,
-            step_ms: 3_600_000,
-            interval_ns: 0,
-            limit: 1,
-            direction: Direction::Backward,
-        };
-        let found = listed.run(logql::query_range(&call.scatter(), &ctx, &search)).await?.value;
-        Ok(matches!(found, LogValue::Streams(streams) if !streams.is_empty()))
-    };
-    let has_id = TRACE_ID_LABELS.map(|label| format!("{label}=~`0*[1-9a-fA-F][0-9a-fA-F]{{0,31}}`")).join(" or ");
-    let advice = "an id in the text needs a parser such as `| json`, and a name such as trace_id";
-    match tokio::try_join!(has_line(String::new()), has_line(format!(" | {has_id}"))) {
-        Ok((_, true)) => None,
-        Ok((false, _)) => {
-            Some("the query for logs matches no line of the last day; check its labels and filters".to_owned())
-        }
-        Ok((true, _)) => Some(format!("the query for logs finds no line with a trace id in the last day; {advice}")),
-        Err(error) => Some(format!("the query for logs could not be checked for trace ids: {error}")),
-    }
 }
 
 /// The setting `retention.kept`; 0 for ever.

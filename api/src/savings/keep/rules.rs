@@ -7,7 +7,7 @@ use trine_query::traceql::{check_keep_rule, estimate_keeping};
 use trine_store::model::Signal;
 use trine_store::model::tenant::Companion;
 
-use super::check;
+use super::{check, services};
 use crate::error::{ApiError, Family};
 use crate::request::call::{Call, Outcome, parse_like};
 use crate::request::reply;
@@ -94,10 +94,10 @@ pub(super) async fn add(call: Call) -> Outcome {
         );
         return needs_force(&format!("keep rule {}", rule.name), text);
     }
-    let mut warnings = Vec::new();
-    if let Some(query) = &rule.logs {
-        warnings.extend(check::trace_ids(&call, query, last_day_ns(&call)).await);
-    }
+    let warnings = match &rule.logs {
+        Some(query) => services::warnings(&call, query, last_day_ns(&call)).await,
+        None => Vec::new(),
+    };
     let change = change_of(&rule, &new);
     if !new.dry_run {
         call.api.savings().change(&call.tenant, Change::AddKeep(rule)).await?;

@@ -1,9 +1,8 @@
-//! Copies the lines of kept traces as they are stored. A filter across signals selects them.
+//! Copies the lines of kept traces as they are stored. The ids travel as the set of a filter across signals.
 use std::sync::Arc;
 
-use trine_store::index::Matcher;
 use trine_store::model::{Signal, slot_of_key};
-use trine_store::rows::{LogChunk, LogChunks};
+use trine_store::rows::{LogChunk, LogChunks, Row, ValueRef};
 use trine_store::shard::ShardView;
 
 use super::hidden::Hidden;
@@ -13,12 +12,12 @@ use super::rounds;
 use super::select::Selector;
 use crate::cold;
 use crate::error::{Error, Result};
-use crate::fragment::filter::Filter;
-use crate::fragment::set::ValueSet;
+use crate::fragment::filter::{Filter, TRACE_ID_LABELS};
+use crate::fragment::set::{Set, ValueSet};
 use crate::fragment::{Fragment, FragmentLimits, Language, Sink};
 use crate::keep::parts::Parts;
-use crate::keep::{Found, LinesAsk};
-use crate::logql::ast::{Expr, LabelFilter, Stage};
+use crate::keep::{Found, LinesAsk, ids_in};
+use crate::logql::ast::Expr;
 use crate::logql::fragment::{Ask, encode_request};
 use crate::logql::parser::{check_storable, parse, parse_log};
 use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
@@ -54,10 +53,9 @@ pub(super) fn run(
     limits: &FragmentLimits,
     sink: &mut Sink<'_>,
 ) -> Result<()> {
-    let mut log = parse_log(&ask.query)?;
-    log.stages.push(Stage::LabelFilter(LabelFilter::Match(Matcher::equal(Language::TraceQl.label(), KEPT))));
-    let selector =
-        Selector::compile(&log.bound(&limits.sets)?, Wanted::Names { names: Default::default(), line: false })?;
+    let ids = limits.sets.get(&Filter::parse(Language::TraceQl, KEPT)?)?;
+    let wanted = Wanted::Names { names: TRACE_ID_LABELS.map(str::to_owned).into(), line: false };
+    let selector = Selector::compile(&parse_log(&ask.query)?, wanted)?;
     let with_cancellable = |view: &Arc<ShardView>| {
         let mut view = ShardView::clone(view);
         view.logs.hidden.tombstones = ask.target.binding(&view.logs.hidden.tombstones);
@@ -65,7 +63,7 @@ pub(super) fn run(
     };
     let (shards, range) = (Vec::from_iter(shards.iter().map(with_cancellable)), (ask.start_ns, ask.end_ns));
     let slices = rounds::slices(&shards, &selector.scan(tenant, range, &limits.memory))?;
-    let search = Search { selector, hidden: Hidden::of(tenant, &shards, range, limits)?, limits };
+    let search = Search { selector, ids, hidden: Hidden::of(tenant, &shards, range, limits)?, limits };
     let mut parts = Parts::new(Signal::Logs, &ask.target, &limits.memory, sink)?;
     for (shard, slice) in slices {
         search.copy_all(shard, &shards[shard].logs.log_chunks(&slice.scan)?, &mut parts)?;
@@ -75,6 +73,7 @@ pub(super) fn run(
 
 struct Search<'a> {
     selector: Selector,
+    ids: Arc<Set>,
     hidden: Hidden,
     limits: &'a FragmentLimits,
 }
@@ -105,17 +104,43 @@ impl Search<'_> {
         for stretch in chunk.stretches().iter().filter(|stretch| mask.count_in(stretch.positions.clone()) > 0) {
             let Some(stream) = chunk.stream(stretch).labels() else { continue };
             let slot = slot_of_key(parts.tenant, stream.as_bytes());
+            let is_in_stream = stream.iter().any(|(_, value)| self.has_id(value.as_bytes()));
             labels.begin_stream(stream);
             for position in mask.iter_in(stretch.positions.clone()) {
                 metadata.begin_entry(chunk, position, &mut labels)?;
                 let row = chunk.row(position)?;
                 let mut line = text_of(row.body()?);
                 pace.line(pipeline.work_bytes(line.len()))?;
-                if pipeline.process(&mut line, &mut labels, row.time_ns())? {
+                if !pipeline.process(&mut line, &mut labels, row.time_ns())? {
+                    continue;
+                }
+                // A stage may make such a label from a form that `ids_in` does not know.
+                let mut named = TRACE_ID_LABELS.iter().filter_map(|name| labels.get(name));
+                if is_in_stream || named.any(|value| self.ids.contains(value)) || self.is_in_row(row)? {
                     parts.push(slot, row)?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Whether the stored text or the metadata of a line has one of the ids.
+    fn is_in_row(&self, row: Row<'_>) -> Result<bool> {
+        let mut is_found = self.has_id(row.body()?);
+        row.for_each_attr(&mut |attr| {
+            is_found |= match attr.value {
+                ValueRef::Str(text) => self.has_id(text.as_bytes()),
+                ValueRef::Nested(_, encoded) => self.has_id(encoded),
+                ValueRef::Bytes(bytes) => {
+                    <[u8; 16]>::try_from(bytes).is_ok_and(|id| self.ids.contains_id(u128::from_be_bytes(id)))
+                }
+                _ => false,
+            };
+        })?;
+        Ok(is_found)
+    }
+
+    fn has_id(&self, text: &[u8]) -> bool {
+        ids_in(text).any(|id| self.ids.contains_id(id))
     }
 }

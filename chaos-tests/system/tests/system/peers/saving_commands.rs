@@ -1,5 +1,5 @@
 //! `trine keep`, `trine drop` and `trine usage` against one node, and the commands that the report offers.
-use serde_json::json;
+use serde_json::{Value, json};
 use trine_test_kit::{Cluster, binary, now_ns, output_of, until};
 
 use super::deleted_traces::until_deletions;
@@ -91,6 +91,66 @@ async fn keep_warns_of_a_query_that_finds_no_line_with_a_trace_id() {
     for query in ["{service_name=`cart`}", "({app=`web`}|logfmt)#comment"] {
         assert_eq!(document(&cluster, &format!("{add} {query}")).await["warnings"], json!([]), "{query}");
     }
+}
+
+#[tokio::test]
+async fn keep_finds_the_id_under_any_name_and_names_the_services_without_one() {
+    const ID: &str = "0af7651916cd43dd8448eb211c80319c";
+    const OTHER: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
+    const SHORT: u64 = 0x03ce_929d_0e0e_4736;
+    let (cluster, time_ns) = (start().await, now_ns() - 300 * MINUTE_NS);
+    let time = time_ns.to_string();
+    let headers = [("content-type", "application/json")];
+    let span = |id: String| {
+        json!({"traceId": id, "spanId": "0000000000000001", "name": "pay", "status": {"code": 2},
+            "startTimeUnixNano": time, "endTimeUnixNano": time})
+    };
+    let spans = [span(ID.to_owned()), span(format!("{SHORT:032x}"))];
+    let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
+    cluster.http.post("/v1/traces", &headers, body.into()).await.success().unwrap();
+
+    // Each service logs one line with a kept id, in its text or metadata.
+    let names = ["trace_id", "trace.id", "TraceId", "otelTraceID", "@tr", "X-B3-TraceId", "correlation"];
+    let in_texts = names.map(|name| json!({name: ID}).to_string()).into_iter().chain([
+        json!({"mdc": {"traceId": ID.to_uppercase()}}).to_string(),
+        json!({"trace_id": OTHER, "traceparent": format!("00-{ID}-b7ad6b7169203331-01")}).to_string(),
+        json!({"logging.googleapis.com/trace": format!("projects/shop/traces/{ID}")}).to_string(),
+        json!({"uber-trace-id": format!("{SHORT:x}%3Ab7ad6b7169203331%3A0%3A1")}).to_string(),
+        json!({"X-B3-TraceId": format!("{SHORT:016x}")}).to_string(),
+        format!("ERROR [shop,{ID},b7ad6b7169203331] failed"),
+        format!(r#"{{"message":"trace \u0022{ID}\u0022"}}"#),
+        format!("Root=1-{}-{}", &ID[..8], &ID[8..]),
+    ]);
+    let mut kept = Vec::from_iter(in_texts.map(|line| (line, json!({}))));
+    kept.push(("failed".to_owned(), json!({"otelTraceID": ID})));
+    let stream = |service: &str, line: &str, metadata: &Value| {
+        let values = json!([[time, line, metadata], [time, json!({"request": OTHER, "at": time}).to_string()]]);
+        json!({"stream": {"ns": "shop", "service_name": service}, "values": values})
+    };
+    let mut streams =
+        Vec::from_iter(kept.iter().enumerate().map(|(n, (line, metadata))| stream(&format!("s{n}"), line, metadata)));
+    streams.push(stream("mail", "sent", &json!({})));
+    streams.push(stream("proxy", &json!({"trace_id": "0".repeat(32)}).to_string(), &json!({})));
+    streams.push(stream("unsampled", &json!({"TraceId": OTHER}).to_string(), &json!({})));
+    let body = json!({"streams": streams}).to_string();
+    cluster.http.post("/loki/api/v1/push", &headers, body.into()).await.success().unwrap();
+
+    let add = "keep add err --traces {status=error} --with-logs {ns=`shop`}|json --force";
+    trine(&cluster, &format!("{add} --dry-run"), 0, &["warning: ", r#"not be kept: "mail", "proxy". "#]).await;
+    trine(&cluster, add, 0, &["done"]).await;
+    trine(&cluster, "admin settings set retention.traces=2h retention.logs=2h", 0, &[]).await;
+    let mut expected = Vec::from_iter(kept.into_iter().map(|(line, _)| line));
+    expected.sort_unstable();
+    let start_ns = (time_ns - MINUTE_NS).to_string();
+    until("only the kept lines", TIMEOUT, || async {
+        let query = [("query", "{ns=`shop`}"), ("start", start_ns.as_str())];
+        let answer = cluster.http.try_json("/loki/api/v1/query_range", &query).await?;
+        let entries = items(&answer["data"]["result"]).iter().flat_map(|stream| items(&stream["values"]));
+        let mut lines = Vec::from_iter(entries.map(|entry| text(&entry[1])));
+        lines.sort_unstable();
+        if lines == expected { Ok(()) } else { Err(format!("{lines:#?}")) }
+    })
+    .await;
 }
 
 #[tokio::test]
