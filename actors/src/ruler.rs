@@ -392,7 +392,7 @@ impl Ruler {
     fn is_unheard(&self) -> bool {
         let wanted = self.wanted.load();
         let mut rules = wanted.groups.values().flat_map(|planned| &planned.group.rules);
-        self.notifier.clients().is_empty() && rules.any(|rule| !matches!(rule.kind, Kind::Record(_)))
+        self.notifier.clients(&self.config.tenant).is_empty() && rules.any(|rule| !matches!(rule.kind, Kind::Record(_)))
     }
 
     fn external_url(&self) -> String {

@@ -20,6 +20,9 @@ pub struct Alerting {
     /// Active and pending silences.
     #[schema(required)]
     pub silences: Vec<Silence>,
+    /// Value of the label `tenant` by which the Alertmanagers tell the tenant's alerts. It is empty for
+    /// `prometheus.tenant`, and null if all Alertmanagers get the tenant in a header.
+    pub tenant_label: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::ArcSwap;
+use delivery::Tickets;
 use group::Group;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -42,8 +43,9 @@ struct Current {
 }
 
 impl Current {
-    /// The alert as all groups get it. `None` if relabelling drops it.
-    fn relabelled(&self, mut alert: Notification) -> Option<Notification> {
+    /// The alert as all groups with one value of `tenant_header` get it. `None` if relabelling drops it.
+    fn relabelled(&self, mut alert: Notification, tenant_header: bool) -> Option<Notification> {
+        alert.origin.is_named &= !tenant_header;
         alert.origin.name(&mut alert.labels);
         for (name, value) in &self.external_labels {
             alert.labels.entry(name.clone()).or_insert_with(|| value.clone());
@@ -53,6 +55,24 @@ impl Current {
             alert.labels = alert.origin.relabelled(&alert.labels, &self.alert_relabel_configs)?;
         }
         Some(alert)
+    }
+
+    /// Hands alerts to the groups with one value of `tenant_header`.
+    fn push(&self, alerts: Vec<Notification>, tenant_header: bool, tickets: &Tickets) {
+        let groups = self.groups.iter().enumerate().filter(|(_, group)| group.config.tenant_header == tenant_header);
+        if groups.clone().next().is_none() {
+            return;
+        }
+        let mut batch = Vec::with_capacity(alerts.len());
+        for (i, alert) in alerts.into_iter().enumerate() {
+            match self.relabelled(alert, tenant_header) {
+                Some(alert) => batch.push((i, alert)),
+                None => groups.clone().for_each(|(number, _)| tickets.ticket(i, number).accept()),
+            }
+        }
+        for (number, group) in groups {
+            group.push(batch.iter().map(|(i, alert)| (alert, tickets.ticket(*i, number))));
+        }
     }
 }
 
@@ -102,16 +122,10 @@ impl Notifier {
     pub(crate) fn send(&self, alerts: Vec<Notification>) -> Delivery {
         let current = self.current.load_full();
         let (delivery, tickets) = Delivery::new(alerts.len(), current.groups.len());
-        let mut batch = Vec::with_capacity(alerts.len());
-        for (i, alert) in alerts.into_iter().enumerate() {
-            match current.relabelled(alert) {
-                Some(alert) => batch.push((i, alert)),
-                None => (0..current.groups.len()).for_each(|group| tickets.ticket(i, group).accept()),
-            }
+        if current.groups.iter().any(|group| group.config.tenant_header) {
+            current.push(alerts.clone(), true, &tickets);
         }
-        for (group_number, group) in current.groups.iter().enumerate() {
-            group.push(batch.iter().map(|(i, alert)| (alert, tickets.ticket(*i, group_number))));
-        }
+        current.push(alerts, false, &tickets);
         delivery
     }
 
@@ -153,14 +167,16 @@ impl Notifier {
         all
     }
 
-    /// Returns a client for each group of Alertmanagers.
-    pub(super) fn clients(&self) -> Vec<client::Client> {
+    /// Returns a tenant's client for each group of Alertmanagers.
+    pub(super) fn clients(&self, tenant: &str) -> Vec<client::Client> {
         let current = self.current.load_full();
-        current
-            .groups
-            .iter()
-            .map(|group| client::Client { current: current.clone(), group: group.clone(), is_changing: false })
-            .collect()
+        let client = |group: &Arc<Group>| client::Client {
+            current: current.clone(),
+            group: group.clone(),
+            tenant: tenant.to_owned(),
+            is_changing: false,
+        };
+        current.groups.iter().map(client).collect()
     }
 
     /// URLs of all Alertmanagers.

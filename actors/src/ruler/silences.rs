@@ -1,6 +1,7 @@
 //! A tenant's part of the Alertmanagers that all tenants share (ADR 0048).
 //!
-//! Each silence gets a matcher for the label `tenant`, and its author ends with the tenant's name.
+//! The author of each silence ends with the tenant's name. The silence gets a matcher for the label `tenant`, unless the
+//! Alertmanagers get the tenant in a header.
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
@@ -83,9 +84,10 @@ struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    /// The matcher that keeps a silence within the tenant.
-    fn guard(&self) -> Matcher {
-        Matcher::equal(TENANT, if self.is_named { self.tenant } else { self.client.external_label(TENANT) })
+    /// The matcher that keeps a silence within the tenant. `None` if a header does that.
+    fn guard(&self) -> Option<Matcher> {
+        let value = if self.is_named { self.tenant } else { self.client.external_label(TENANT) };
+        (!self.client.has_tenant_header()).then(|| Matcher::equal(TENANT, value))
     }
 
     fn sent_labels(&self, labels: &Labels) -> Option<Labels> {
@@ -106,18 +108,19 @@ impl Scope<'_> {
         match alert.link.rsplit_once("&tenant=") {
             Some((_, tenant)) => tenant == url_encode(self.tenant),
             // The alert is of the tenant `default`, or of another sender.
-            None if self.tenant == "default" => !self.is_named || fit(&[self.guard()], &alert.labels),
-            None => !self.is_named && fit(&[self.guard()], &alert.labels),
+            None if self.tenant == "default" => !self.is_named || fit(self.guard().as_slice(), &alert.labels),
+            None => !self.is_named && fit(self.guard().as_slice(), &alert.labels),
         }
     }
 
-    /// A silence from another tool belongs to `prometheus.tenant`, unless it names another one.
+    /// A silence from another tool belongs to `prometheus.tenant`, unless it names another one, or a header tells its tenant.
     async fn held_silences(&self) -> Result<Vec<HeldSilence>, AskError> {
         let guard = self.guard();
         let own = |mut held: HeldSilence| {
-            held.matchers.retain(|matcher| *matcher != guard);
+            held.matchers.retain(|matcher| Some(matcher) != guard.as_ref());
             let (author, is_own) = match held.created_by.rsplit_once(OWNER_MARK) {
                 Some((author, tenant)) => (author, tenant == self.tenant),
+                None if guard.is_none() => (&*held.created_by, true),
                 None => {
                     (&*held.created_by, !self.is_named && held.matchers.iter().all(|matcher| matcher.name != TENANT))
                 }
@@ -144,7 +147,7 @@ impl Scope<'_> {
 
     async fn read(&self, firing: &[Labels]) -> Result<(Vec<SentAlert>, Vec<Silence>), AskError> {
         // The storm of another tenant would not fit into the answer.
-        let own = Vec::from_iter(self.is_named.then(|| self.guard()));
+        let own = if self.is_named { Vec::from_iter(self.guard()) } else { Vec::new() };
         let held = if firing.is_empty() { Vec::new() } else { self.client.alerts(&own).await? };
         let held: HashMap<_, _> = held.into_iter().map(|alert| (alert.labels, alert.status)).collect();
         let sent = |labels: &Labels| {
@@ -176,14 +179,14 @@ impl Scope<'_> {
         let (guard, empty) = (self.guard(), Labels::new());
         let probes = alerts.iter().chain([&empty]).filter(|labels| !labels.contains_key(TENANT));
         if in_bulk(alerts.len(), || {
-            probes.filter_map(|labels| self.sent_labels(labels)).any(|sent| !fit(&[self.guard()], &sent))
+            probes.filter_map(|labels| self.sent_labels(labels)).any(|sent| !fit(guard.as_slice(), &sent))
         }) {
             return Err(SilenceError::Relabelled);
         }
-        matchers.retain(|matcher| *matcher != guard);
-        let names_other = matchers.iter().any(|matcher| matcher.name == TENANT);
+        matchers.retain(|matcher| Some(matcher) != guard.as_ref());
+        let names_other = guard.is_some() && matchers.iter().any(|matcher| matcher.name == TENANT);
         if !names_other {
-            matchers.push(guard);
+            matchers.extend(guard);
         } else if !covers_all {
             return Err(SilenceError::Foreign);
         }
@@ -220,7 +223,7 @@ impl Ruler {
     /// Returns the number of Alertmanagers that this node sends to.
     fn alertmanagers_count(&self) -> Result<usize, SilenceError> {
         match self.notifier.alertmanagers().active.len() {
-            0 if self.notifier.clients().is_empty() => Err(SilenceError::NotConfigured),
+            0 if self.notifier.clients(&self.config.tenant).is_empty() => Err(SilenceError::NotConfigured),
             0 => Err(SilenceError::NotFound),
             _ if self.context.meta().is_unconfirmed() => Err(SilenceError::Unconfirmed),
             count => Ok(count),
@@ -230,13 +233,25 @@ impl Ruler {
     /// Asks each group of Alertmanagers whether it is there.
     pub(crate) async fn check_alertmanagers(&self) -> Result<(), SilenceError> {
         self.alertmanagers_count()?;
-        try_join_all(self.notifier.clients().iter().map(Client::check)).await?;
+        try_join_all(self.notifier.clients(&self.config.tenant).iter().map(Client::check)).await?;
         Ok(())
     }
 
     fn scopes<'a>(&self, tenant: &'a str) -> Vec<Scope<'a>> {
-        let is_named = tenant != self.config.tenant;
-        self.notifier.clients().into_iter().map(|client| Scope { client, tenant, is_named }).collect()
+        let scope = |client: Client| {
+            let is_named = tenant != self.config.tenant && !client.has_tenant_header();
+            Scope { client, tenant, is_named }
+        };
+        self.notifier.clients(tenant).into_iter().map(scope).collect()
+    }
+
+    /// The value for [`Alerting::tenant_label`]. Without Alertmanagers, it is the one that the first of them would get.
+    fn tenant_label(&self, tenant: &str) -> Option<String> {
+        let clients = self.notifier.clients(tenant);
+        if !clients.is_empty() && clients.iter().all(Client::has_tenant_header) {
+            return None;
+        }
+        Some(if tenant == self.config.tenant { String::new() } else { tenant.to_owned() })
     }
 
     fn changing_scopes<'a>(&self, tenant: &'a str) -> Vec<Scope<'a>> {
@@ -261,10 +276,11 @@ impl Ruler {
     }
 
     pub(crate) async fn alerting(&self, tenant: &str) -> Alerting {
-        let mut out = match self.alertmanagers_count() {
-            Ok(alertmanagers) => Alerting { alertmanagers, ..Alerting::default() },
-            Err(error) => return Alerting { problem: Some(error.to_string()), ..Alerting::default() },
-        };
+        let mut out = Alerting { tenant_label: self.tenant_label(tenant), ..Alerting::default() };
+        match self.alertmanagers_count() {
+            Ok(count) => out.alertmanagers = count,
+            Err(error) => return Alerting { problem: Some(error.to_string()), ..out },
+        }
         let (scopes, mut firing) = (self.scopes(tenant), self.alerts(tenant, AlertState::Firing).await);
         let bytes: u64 = firing.iter().map(|alert| LABELS_BYTES + alert.labels.as_bytes().len() as u64).sum();
         let held = self.context.budget.queries.account_for(&tenant.into()).charge(LABELS_COPIES * bytes);

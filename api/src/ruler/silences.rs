@@ -1,7 +1,8 @@
 //! `/trine/v1/alerting` and `/trine/v1/silences`: a tenant's alerts and silences in the configured Alertmanagers.
 use axum::Router;
 use http::StatusCode;
-use trine_protocol::alerting::{Alerting, CreatedSilence, NewSilence};
+use trine_protocol::alerting::{Alerting, CreatedSilence, Matcher, NewSilence};
+use trine_store::index::{self, MatchOp};
 
 use crate::credentials::{Changed, Holder};
 use crate::error::{ApiError, Family};
@@ -60,10 +61,22 @@ fn check(new: &NewSilence) -> Result<(), &'static str> {
     {
         return Err("the name of a matcher must be the name of a label, such as alertname");
     }
+    // An Alertmanager has this check, too, but the matcher that Trine adds for a tenant would pass it.
+    if new.matchers.iter().all(matches_empty) {
+        return Err(
+            "all matchers also match an alert without their labels, so the silence is too wide; add one such as alertname=DiskFull, or write .+ for .*",
+        );
+    }
     if !(1_000..=DURATION_MS_MAX).contains(&new.duration_ms) {
         return Err("the duration of a silence must be from one second to ten years");
     }
     Ok(())
+}
+
+/// A broken pattern is left to the Alertmanager, which names its fault.
+fn matches_empty(matcher: &Matcher) -> bool {
+    let op = if matcher.is_regex { MatchOp::Regex } else { MatchOp::Eq };
+    index::Matcher::new("", op, matcher.value.as_str()).is_ok_and(|plain| plain.matches("") == matcher.is_equal)
 }
 
 /// Expires a silence.

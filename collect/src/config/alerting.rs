@@ -24,6 +24,10 @@ section! {
         pub path_prefix: String,
         pub timeout: Duration,
         pub api_version: String,
+        /// Whether each request has its tenant in `X-Scope-OrgID`, as Mimir's Alertmanager needs. Alerts and silences then
+        /// get no label `tenant`. Prometheus does not know this key.
+        #[serde(skip_serializing_if = "empty")]
+        pub tenant_header: bool,
         /// Present if requests would need AWS' signature. Trine does not send to such Alertmanagers.
         #[serde(skip)]
         pub sigv4: Ignored,
@@ -45,6 +49,7 @@ impl Default for AlertmanagerConfig {
             path_prefix: String::new(),
             timeout: Duration(10_000),
             api_version: "v2".to_owned(),
+            tenant_header: false,
             sigv4: Ignored(false),
             relabel_configs: Vec::new(),
             alert_relabel_configs: Vec::new(),

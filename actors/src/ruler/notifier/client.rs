@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use trine_collect::discovery::Labels;
 use trine_collect::http::{HttpError, HttpLimits};
 use trine_protocol::alerting::Matcher;
+use trine_protocol::tenant::TENANT_HEADER;
 use trine_query::go::template::url_encode;
 
 use super::group::Group;
@@ -37,6 +38,10 @@ pub enum AskError {
     Request(#[from] http::Error),
     #[error("status {status}")]
     Status { status: StatusCode },
+    #[error("status 401; it needs credentials, or `tenant_header: true` if it is Mimir's")]
+    Unauthorized,
+    #[error("status {status}, which Mimir gives a tenant without a configuration")]
+    UnknownTenant { status: StatusCode },
     #[error("{reason}")]
     Invalid { reason: String },
     #[error("its answer is not from Alertmanager's API v2")]
@@ -86,14 +91,21 @@ fn unix_ms<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
 pub(crate) struct Client {
     pub(super) current: Arc<Current>,
     pub(super) group: Arc<Group>,
+    pub(super) tenant: String,
     pub is_changing: bool,
 }
 
 impl Client {
     /// Returns the labels with which an alert arrives. `None` if relabelling drops it.
     pub(crate) fn sent_labels(&self, origin: Origin, labels: Labels) -> Option<Labels> {
-        let alert = self.current.relabelled(Notification { origin, labels, ..Notification::default() })?;
+        let alert = Notification { origin, labels, ..Notification::default() };
+        let alert = self.current.relabelled(alert, self.has_tenant_header())?;
         alert.origin.relabelled(&alert.labels, &self.group.config.alert_relabel_configs)
+    }
+
+    /// Whether the Alertmanagers keep tenants apart by themselves.
+    pub(crate) fn has_tenant_header(&self) -> bool {
+        self.group.config.tenant_header
     }
 
     pub(crate) fn external_label(&self, name: &str) -> &str {
@@ -112,7 +124,11 @@ impl Client {
     }
 
     pub(crate) async fn check(&self) -> Result<(), AskError> {
-        parse::<Vec<IgnoredAny>>(self.ask(Method::GET, "receivers", Bytes::new()).await?).await.map(drop)
+        match self.ask(Method::GET, "receivers", Bytes::new()).await {
+            // The Alertmanager is there, and this tenant may have no alerts.
+            Err(AskError::UnknownTenant { .. }) => Ok(()),
+            answer => parse::<Vec<IgnoredAny>>(answer?).await.map(drop),
+        }
     }
 
     /// Returns the id of the new silence.
@@ -139,7 +155,10 @@ impl Client {
             let urls = members.active.keys().enumerate().cycle().skip(self.group.preferred.load(Relaxed));
             for (position, url) in urls.take(members.active.len()) {
                 let url = format!("{}/{path}", url.trim_end_matches("/alerts"));
-                let request = Request::builder().method(&method).uri(url).header(CONTENT_TYPE, "application/json");
+                let mut request = Request::builder().method(&method).uri(url).header(CONTENT_TYPE, "application/json");
+                if self.has_tenant_header() {
+                    request = request.header(TENANT_HEADER, self.tenant.as_str());
+                }
                 outcome = self.send(request.body(body.clone())?).await;
                 if matches!(outcome, Ok(_) | Err(AskError::Invalid { .. })) {
                     break;
@@ -159,6 +178,10 @@ impl Client {
                 let text: String =
                     serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());
                 Err(AskError::Invalid { reason: text.trim().chars().take(REASON_CHARS_MAX).collect() })
+            }
+            StatusCode::UNAUTHORIZED if !self.has_tenant_header() => Err(AskError::Unauthorized),
+            status @ (StatusCode::NOT_ACCEPTABLE | StatusCode::PRECONDITION_FAILED) if self.has_tenant_header() => {
+                Err(AskError::UnknownTenant { status })
             }
             status => Err(AskError::Status { status }),
         }

@@ -2,7 +2,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::Uri;
@@ -14,6 +13,7 @@ use trine_collect::config::AlertmanagerConfig;
 use trine_collect::discovery::{ADDRESS, Discoverer, Found, Labels};
 use trine_collect::http::{HttpClient, HttpError};
 use trine_collect::relabel::{LabelPairs, Rule, relabel};
+use trine_protocol::tenant::TENANT_HEADER;
 
 use super::delivery::Ticket;
 use super::message::{Message, Notification};
@@ -54,7 +54,12 @@ impl Group {
         limits: QueueLimits,
         changed: Arc<Notify>,
     ) -> Result<Self, HttpError> {
-        let client = Arc::new(HttpClient::new(&config.http)?);
+        let mut http = config.http.clone();
+        if config.tenant_header {
+            // A fixed tenant beside the real one could take the alerts of all.
+            http.http_headers.retain(|name, _| !name.eq_ignore_ascii_case(TENANT_HEADER));
+        }
+        let client = Arc::new(HttpClient::new(&http)?);
         let members = Arc::new(ArcSwap::default());
         let discoverer = Discoverer::start(&config.discovery);
         let mut found = discoverer.found();
@@ -150,10 +155,8 @@ impl Update {
                 warn!(url, "an Alertmanager has no valid URL");
                 continue;
             };
-            let start = || {
-                let timeout = Duration::from_millis(self.config.timeout.0);
-                Arc::new(Sender::start(uri, self.client.clone(), timeout, self.limits, self.changed.clone()))
-            };
+            let start =
+                || Arc::new(Sender::start(uri, self.client.clone(), &self.config, self.limits, self.changed.clone()));
             let known = before.active.get(&url).cloned();
             members.active.entry(url).or_insert_with(|| known.unwrap_or_else(start));
         }

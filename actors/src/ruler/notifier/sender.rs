@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Method, Request, StatusCode, Uri};
+use http::{Request, StatusCode, Uri};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::warn;
+use trine_collect::config::AlertmanagerConfig;
 use trine_collect::http::{HttpClient, HttpError, HttpLimits};
+use trine_protocol::tenant::TENANT_HEADER;
 
 use super::queue::{Queue, QueueLimits, Waiting};
 use crate::error::chain;
@@ -36,6 +38,8 @@ const PARTS_MAX: usize = 32;
 enum SendError {
     #[error(transparent)]
     Http(#[from] HttpError),
+    #[error(transparent)]
+    Request(#[from] http::Error),
     #[error("the Alertmanager answered {status}: {reason}")]
     Refused { status: StatusCode, reason: String },
 }
@@ -44,6 +48,11 @@ impl SendError {
     /// Whether a single alert may be to blame.
     fn blames_content(&self) -> bool {
         matches!(self, Self::Refused { status: StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE, .. })
+    }
+
+    /// Whether the Alertmanager would refuse any alert of the same sender.
+    fn blames_sender(&self) -> bool {
+        matches!(self, Self::Refused { status, .. } if status.is_client_error()) && !self.blames_content()
     }
 }
 
@@ -104,7 +113,7 @@ impl Sender {
     pub(super) fn start(
         url: Uri,
         client: Arc<HttpClient>,
-        timeout: Duration,
+        config: &AlertmanagerConfig,
         limits: QueueLimits,
         changed: Arc<Notify>,
     ) -> Self {
@@ -115,7 +124,9 @@ impl Sender {
             counts: Counts::default(),
         });
         let mut task = JoinSet::new();
-        let post = Post { url, client, timeout, mailbox: mailbox.clone(), changed };
+        let timeout = Duration::from_millis(config.timeout.0);
+        let post =
+            Post { url, client, timeout, tenant_header: config.tenant_header, mailbox: mailbox.clone(), changed };
         task.spawn(async move {
             while !PANICS.contain(post.run()).await {
                 tokio::time::sleep(PAUSE_MAX).await;
@@ -130,6 +141,8 @@ struct Post {
     url: Uri,
     client: Arc<HttpClient>,
     timeout: Duration,
+    /// Whether each request names its tenant, and so has the alerts of only one.
+    tenant_header: bool,
     mailbox: Arc<Mailbox>,
     /// Wakes the groups that wait for room.
     changed: Arc<Notify>,
@@ -163,7 +176,7 @@ impl Post {
     ///
     /// A batch with one bad alert is refused as a whole. Halves of it are sent again, so that only the bad one remains.
     async fn send(&self, batch: Vec<Waiting>) -> Result<(), (SendError, Vec<Waiting>)> {
-        let mut parts = vec![batch];
+        let mut parts = if self.tenant_header { by_tenant(batch).collect() } else { vec![batch] };
         let mut parts_count = 1;
         let mut failed = Vec::new();
         let mut last = None;
@@ -182,10 +195,16 @@ impl Post {
                     let alertmanager = &self.url;
                     warn!(%alertmanager, alert = part[0].message.json, error = chain(&error), "an alert was refused");
                 }
+                // Mimir refuses a tenant without a configuration for good. Retries would make all tenants pause.
+                Err(error) if self.tenant_header && error.blames_sender() => {
+                    let (alertmanager, tenant) = (&self.url, &*part[0].message.tenant);
+                    warn!(%alertmanager, tenant, error = chain(&error), "the alerts of a tenant were refused");
+                }
                 Err(error) => {
                     failed.extend(part);
                     // Another fault concerns all alerts, so the other parts would only fail, too.
-                    if !error.blames_content() {
+                    let may_spare_others = self.tenant_header && matches!(error, SendError::Refused { .. });
+                    if !error.blames_content() && !may_spare_others {
                         failed.extend(parts.drain(..).flatten());
                     }
                     last = Some(error);
@@ -204,10 +223,11 @@ impl Post {
             body.push_str(&alert.message.json);
         }
         body.push(']');
-        let mut request = Request::new(Bytes::from(body));
-        *request.method_mut() = Method::POST;
-        *request.uri_mut() = self.url.clone();
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        let mut request = Request::post(self.url.clone()).header(CONTENT_TYPE, "application/json");
+        if self.tenant_header {
+            request = request.header(TENANT_HEADER, &*alerts[0].message.tenant);
+        }
+        let request = request.body(Bytes::from(body))?;
 
         let begun = Instant::now();
         let limits = HttpLimits { timeout: self.timeout, answer_bytes_max: ANSWER_BYTES_MAX };

@@ -271,7 +271,7 @@ async fn an_alert_cannot_take_the_name_of_another_tenant() {
         notifier.apply(&labels("tenant=external"), &config).unwrap();
         let origin = Origin { tenant: "a".into(), is_named };
         let [own, expected] = [own, expected].map(|text| labels(&format!("job=j {text}")));
-        assert_eq!(notifier.clients()[0].sent_labels(origin.clone(), own.clone()).as_ref(), Some(&expected));
+        assert_eq!(notifier.clients("a")[0].sent_labels(origin.clone(), own.clone()).as_ref(), Some(&expected));
         assert_eq!(
             notifier.send(vec![Notification { origin, labels: own, ..alert("", 1) }]).wait(PATIENCE).await,
             [true]
