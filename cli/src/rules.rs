@@ -26,7 +26,7 @@ const EXAMPLES: &str = "Examples:
   trine check rules rules/*.yml  # every error with its line
   trine rules test tests.yml --run disk
   trine rules backtest new.yml --against old.yml --since 7d
-  trine rules load shop.yml --tenant team-a
+  trine rules load shop.yml --tenant team-a --dry-run
   trine rules get > all.yml
   trine rules delete shop payments";
 

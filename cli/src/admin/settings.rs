@@ -3,9 +3,11 @@ use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
+use serde_json::Value;
 use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
 use trine_protocol::text::columns::{listed, printable};
 use trine_protocol::text::plural::counted;
+use trine_query::promql::parse_duration_ms;
 
 use super::super::out;
 use super::{Client, bytes};
@@ -78,6 +80,9 @@ pub(super) async fn change(client: &Client, request: &SettingsRequest) -> Result
 fn tell(change: &AdminSettingsChange) -> Result<(), Error> {
     out::line(format_args!("{}", outcome(change, now_ms())))?;
     warn(&change.warnings)?;
+    if change.state != AdminChangeState::Undone {
+        deletions(change).iter().try_for_each(out::note)?;
+    }
     if change.state == AdminChangeState::Waiting {
         out::note(format_args!(
             "This change deletes data for good. The estimate leaves out newly received data and rules for streams."
@@ -89,6 +94,52 @@ fn tell(change: &AdminSettingsChange) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// A sentence for each new retention. It spells the unit out, because `13m` is easily meant as months.
+fn deletions(change: &AdminSettingsChange) -> Vec<String> {
+    let of_others = change.tenants.iter().map(|(tenant, settings)| (Some(tenant), settings));
+    let mut sentences = Vec::new();
+    for (tenant, settings) in [(change.tenant.as_ref(), &change.settings)].into_iter().chain(of_others) {
+        let whose = tenant.map(|tenant| format!("For tenant {tenant}, ")).unwrap_or_default();
+        for (data, period) in settings.iter().flat_map(|(name, value)| retentions(name, value)) {
+            let Some(age) = age_in_words(&period) else { continue };
+            let hint = if period.ends_with('m') { " The unit m is minutes; write a month as 30d." } else { "" };
+            sentences.push(format!("{whose}Trine deletes {data} older than {age}.{hint}"));
+        }
+    }
+    sentences
+}
+
+/// The kinds of data to which a setting gives a period, each with that period.
+fn retentions(name: &str, value: &str) -> Vec<(String, String)> {
+    let data = match name {
+        "retention.metrics" => "metrics",
+        "retention.logs" => "logs",
+        "retention.traces" => "traces",
+        "retention.kept" => "kept traces",
+        "logs.retention_stream" => {
+            let rules: Vec<Value> = serde_json::from_str(value).unwrap_or_default();
+            let of_rule = |rule: &Value| {
+                Some((format!("logs of {}", rule["selector"].as_str()?), rule["period"].as_str()?.to_owned()))
+            };
+            return rules.iter().filter_map(of_rule).collect();
+        }
+        _ => return Vec::new(),
+    };
+    vec![(data.to_owned(), value.to_owned())]
+}
+
+/// A period in the largest unit that divides it. `None` for one without an end.
+fn age_in_words(period: &str) -> Option<String> {
+    const UNITS: [(u64, &str); 5] =
+        [(86_400_000, "day[s]"), (3_600_000, "hour[s]"), (60_000, "minute[s]"), (1000, "second[s]"), (1, "ms")];
+    if period == "default" {
+        return Some("the default retention".to_owned());
+    }
+    let ms = parse_duration_ms(period).ok().filter(|ms| *ms > 0)?;
+    let (unit_ms, unit) = UNITS.into_iter().find(|(unit_ms, _)| ms.is_multiple_of(*unit_ms))?;
+    Some(counted(ms / unit_ms, unit))
 }
 
 pub(super) fn warn(warnings: &[String]) -> Result<(), Error> {

@@ -1,4 +1,7 @@
 //! `trine rules load`: stores the groups of rule files. An error in any file stores nothing.
+mod change;
+mod warnings;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +12,8 @@ use trine_protocol::text::plural::counted;
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 
-use super::{Part, RulesLanguage, located, name_of, read_each, stored};
+use self::change::Change;
+use super::{Part, RulesLanguage, located, read_each, stored};
 use crate::client::connection::Connection;
 use crate::client::node::Node;
 use crate::error::Error;
@@ -26,6 +30,9 @@ pub(crate) struct LoadFlags {
     /// Language of the expressions.
     #[arg(long, value_enum, default_value_t = RulesLanguage::Auto)]
     language: RulesLanguage,
+    /// Only show the groups and rules that would change, and the warnings.
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     node: Connection,
 }
@@ -44,26 +51,47 @@ pub(super) async fn run(flags: &LoadFlags) -> Result<(), Error> {
         return Err(Error::Rules("found no groups of rules to load".into()));
     }
     let node = Node::new(&flags.node)?;
-    for (done, ((language, namespace, name), group)) in groups.iter().enumerate() {
-        let what = format!("group {name:?} of namespace {namespace:?}");
-        let failed = |error: &dyn std::error::Error| {
-            Error::Rules(format!(
-                "loaded {done} of {}, and stopped at {what}: {error}",
-                counted(groups.len(), "group[s]")
-            ))
-        };
-        let request = node.request(Method::POST, &stored::path(*language, [namespace])?);
-        node.send(request.body(group.to_yaml().map_err(|error| failed(&error))?))
-            .await
-            .map_err(|error| failed(&error))?;
+    let mut changes = Vec::new();
+    for ((language, namespace, _), new) in &groups {
+        changes.push(Change { language: *language, namespace, new, old: None });
+    }
+    match find_stored(&node, &mut changes).await {
+        Ok(()) => {}
+        Err(error) if flags.dry_run => return Err(error),
+        // A token with the scope `write` may store rules, but not read them.
+        Err(error) => out::note(format_args!("warning: cannot tell which stored groups are replaced: {error}"))?,
+    }
+    let warnings = warnings::find(&node, &changes).await;
+    for (done, change) in changes.iter().enumerate() {
+        if !flags.dry_run {
+            store(&node, change).await.map_err(|error| {
+                let all = counted(changes.len(), "group[s]");
+                Error::Rules(format!("loaded {done} of {all}, and stopped at {}: {error}", change.subject()))
+            })?;
+        }
         // A reader that leaves must not end the work halfway.
-        drop(out::line(format_args!(
-            "loaded {what}: {} ({})",
-            counted(group.rules.len(), "rule[s]"),
-            name_of(*language)
-        )));
+        drop(out::print(change.text(flags.dry_run)));
+    }
+    warnings.iter().try_for_each(|warning| out::note(format_args!("warning: {warning}")))
+}
+
+/// Gives each change its stored group. The changes of a namespace are neighbours.
+async fn find_stored(node: &Node, changes: &mut [Change<'_>]) -> Result<(), Error> {
+    for some in changes.chunk_by_mut(|a, b| (a.language, a.namespace) == (b.language, b.namespace)) {
+        let (language, namespace) = (some[0].language, some[0].namespace);
+        let groups = stored::fetch(node, language, Some(namespace)).await?.remove(namespace).unwrap_or_default();
+        for change in some {
+            let old = groups.iter().find(|group| group["name"] == change.new.name);
+            change.old = old.map(|group| stored::read(node, group, language)).transpose()?;
+        }
     }
     Ok(())
+}
+
+async fn store(node: &Node, change: &Change<'_>) -> Result<(), Error> {
+    let text = change.new.to_yaml().map_err(|error| Error::Rules(error.to_string()))?;
+    let request = node.request(Method::POST, &stored::path(change.language, [change.namespace])?);
+    node.send(request.body(text)).await.map(drop)
 }
 
 fn add(all: &mut Groups, file: &Path, namespace: Option<&str>, chosen: RulesLanguage) -> Result<(), Error> {
@@ -108,6 +136,7 @@ fn namespace_of(part: &Part, file: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rules::name_of;
 
     const GROUPS: &str = "groups: [{name: g, rules: [{alert: A, expr: 'up'}]}]";
 

@@ -55,16 +55,12 @@ pub(super) async fn get(flags: &Selection) -> Result<(), Error> {
     let node = Node::new(&flags.node)?;
     let mut documents = Vec::new();
     for language in flags.languages() {
-        let request = node.get(&path(language, &flags.namespace)?).query(&[("format", "json")]);
-        let Some(text) = node.find(request).await? else { continue };
-        // Release 0.2.0 always answers in YAML.
-        let namespaces: BTreeMap<String, Vec<Value>> =
-            serde_json::from_str(&text).or_else(|_| yaml::read(&text)).map_err(|error| node.unexpected(error))?;
-        for (namespace, mut groups) in namespaces {
+        for (namespace, mut groups) in fetch(&node, language, flags.namespace.as_ref()).await? {
             groups.retain(|group| flags.group.iter().all(|name| group["name"] == *name));
             if !groups.is_empty() {
-                let unreadable = node.unexpected(format_args!("a group of namespace {namespace:?} cannot be read"));
-                documents.push(document(namespace, &groups, language).ok_or(unreadable)?);
+                let groups = groups.iter().map(|group| read(&node, group, language)).collect::<Result<_, _>>()?;
+                let text = yaml::write(&Document { namespace, groups }).map_err(|error| node.unexpected(error))?;
+                documents.push(format!("{}\n{text}", mark(language)));
             }
         }
     }
@@ -75,11 +71,22 @@ pub(super) async fn get(flags: &Selection) -> Result<(), Error> {
     }
 }
 
-/// Writes groups with their fields in the usual order.
-fn document(namespace: String, groups: &[Value], language: Language) -> Option<String> {
-    let groups = groups.iter().map(|group| read_stored_group(&yaml::write(group).ok()?, language).ok());
-    let text = yaml::write(&Document { namespace, groups: groups.collect::<Option<_>>()? }).ok()?;
-    Some(format!("{}\n{text}", mark(language)))
+/// The stored groups of one namespace or of all, by namespace.
+pub(super) async fn fetch(
+    node: &Node,
+    language: Language,
+    namespace: Option<&String>,
+) -> Result<BTreeMap<String, Vec<Value>>, Error> {
+    let request = node.get(&path(language, namespace)?).query(&[("format", "json")]);
+    let Some(text) = node.find(request).await? else { return Ok(BTreeMap::new()) };
+    // Release 0.2.0 always answers in YAML.
+    serde_json::from_str(&text).or_else(|_| yaml::read(&text)).map_err(|error| node.unexpected(error))
+}
+
+/// Reads a group that [`fetch`] has returned.
+pub(super) fn read(node: &Node, group: &Value, language: Language) -> Result<Group, Error> {
+    let read = yaml::write(group).ok().and_then(|text| read_stored_group(&text, language).ok());
+    read.ok_or_else(|| node.unexpected(format_args!("the group {} cannot be read", group["name"])))
 }
 
 pub(super) async fn delete(flags: &Selection) -> Result<(), Error> {

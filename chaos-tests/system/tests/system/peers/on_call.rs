@@ -1,4 +1,7 @@
 //! The tools of a person on call: silences in Debian's Alertmanager, saved views, and running queries.
+mod changes;
+mod tenant_header;
+
 use reqwest::Method;
 use serde_json::{Value, json};
 use trine_test_kit::mock::reply;
@@ -86,6 +89,16 @@ async fn a_tenant_sees_and_silences_only_its_own_alerts() {
     run(&format!("silence expire {id} --tenant a"));
     run("silence add alertname=~Fu.+ --duration 1h --comment known");
     assert_eq!(silenced(http).await, [(1, 1), (0, 0), (0, 0)]);
+
+    // The added matcher must not make up for matchers that say nothing.
+    for tenant in ["default", "a"] {
+        for matchers in ["instance=~.*", "instance=~a|", "instance=~(db)? job=", "instance=~.* job!=api"] {
+            let line = format!("silence add {matchers} --comment all --tenant {tenant}");
+            crate::backup::trine(&cluster, &line, 1, &["400", "too wide"]).await;
+        }
+    }
+    let id = run("silence add instance=~.* job!= --comment jobs --tenant a");
+    run(&format!("silence expire {} --tenant a", id.lines().next().unwrap()));
 
     // An alert about a tenant is not that tenant's alert.
     fire(http, "default", "OverLimit", json!({"tenant": "b"})).await;
