@@ -1,11 +1,12 @@
 """Helm against a real API server: notes, rights, procedures, and refusals that depend on the objects that exist."""
 
+import json
 import re
 import shlex
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import IN_POD, TRINE, Namespace
+from cluster import IN_POD, KUBECONFIG, TRINE, Namespace
 from common import CHART, DEPLOY, ROOT, Failed, Object, eventually, named, run
 from helm import VERSIONS, matrix, render
 from released import released
@@ -157,6 +158,36 @@ class Install(unittest.TestCase):
         namespace.upgrade({"replicaCount": 5})
         self.refuses(namespace, {"rbac": {"create": False}}, "replicaCount: 3 is less than the 5")
         self.refuses(namespace, {"replicaCount": 1}, "one node keeps no copies")
+
+    def test_chart_0_3_0_upgrades_and_rolls_back_and_keeps_the_ids_of_running_pods(self) -> None:
+        for version in VERSIONS:
+            namespace = Namespace(version)
+            namespace.upgrade({}, chart=released("helm", "0.3.0"))
+            claims = namespace.get("statefulset/trine")["spec"]["volumeClaimTemplates"]
+            namespace.upgrade({})
+            self.assertEqual(namespace.get("statefulset/trine")["spec"]["volumeClaimTemplates"], claims)
+            # Argo CD compares the rendered claim with the one of the server.
+            [claim] = named(render({}), "StatefulSet")["spec"]["volumeClaimTemplates"]
+            self.assertEqual((claim["apiVersion"], claim["kind"]), (claims[0]["apiVersion"], claims[0]["kind"]))
+            namespace.helm("rollback", "trine", 1)
+        definition = {
+            "group": "security.openshift.io",
+            "scope": "Cluster",
+            "names": {"plural": "constraints", "kind": "Constraint"},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}],
+        }
+        name = "constraints.security.openshift.io"
+        kind = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+        text = json.dumps(kind | {"metadata": {"name": name}, "spec": definition})
+        run("kubectl", "--kubeconfig", KUBECONFIG, "create", "--filename=-", input=text)
+        self.addCleanup(namespace.kubectl, "delete", "crd", name)
+        eventually(lambda: namespace.kubectl("get", "--raw=/apis/security.openshift.io/v1"))
+        namespace.kubectl("wait", "--for=jsonpath={.status.replicas}=3", "statefulset/trine")
+        for place, user in [(namespace, 10001), (Namespace(), None)]:
+            for _ in range(2):
+                place.upgrade({})
+                pod = place.get("statefulset/trine")["spec"]["template"]["spec"]
+                self.assertEqual(pod["securityContext"].get("runAsUser"), user)
 
     def test_pods_can_drain_themselves_in_a_rollback_to_chart_0_2_0(self) -> None:
         for version in VERSIONS:
