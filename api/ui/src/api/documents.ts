@@ -310,6 +310,8 @@ export interface components {
         AdminChangeState: "waiting" | "in_force" | "undone";
         /** @description State of the cluster, as the answering node sees it. */
         AdminCluster: {
+            /** @description A sentence for each entry of `remote_write` that is wrong, or whose receiver fails on any node. */
+            failing_receivers?: string[];
             /**
              * Format: int32
              * @description Feature level that the cluster has agreed on.
@@ -1738,6 +1740,12 @@ export interface components {
              * @default []
              */
             silences: components["schemas"]["Silence"][];
+            /**
+             * @description Value of the label `tenant` by which the Alertmanagers tell the tenant's alerts. It is empty for
+             *     `prometheus.tenant`, and null if all Alertmanagers get the tenant in a header.
+             * @default null
+             */
+            tenant_label?: string | null;
         };
         /** @description The counts that apply to a signal. */
         Amount: {
@@ -1771,7 +1779,7 @@ export interface components {
             disks_ms: number;
             /**
              * Format: int64
-             * @description Time for the bucket and the scheduled backups, too. Null if backups do not expire.
+             * @description Time for the bucket and the scheduled backups, too. Null if backups do not expire, or if a bucket keeps deleted objects.
              */
             last_copy_ms: number | null;
             /** @description Copies to which these times do not apply. */
