@@ -4,9 +4,12 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use trine_cli::admin::AdminFlags;
 use trine_cli::rules::check::CheckRulesFlags;
 use trine_cli::{NodeAddress, out};
+use trine_collect::config::http::TlsConfig;
 use trine_collect::config::{self, Loaded};
 use trine_collect::http::HttpClient;
 use trine_protocol::text::plural::counted;
@@ -134,10 +137,24 @@ fn unusable_clients(loaded: &Loaded) -> Vec<String> {
     let alertmanagers = loaded.config.alerting.alertmanagers.iter().map(|section| ("alerting", &section.http));
     let receivers = loaded.remote_write.entries.iter().map(|entry| ("remote_write", &entry.http));
     let errors = jobs.chain(alertmanagers).chain(receivers).filter_map(|(entry, http)| {
-        let error = HttpClient::new(http).err()?;
-        Some(format!("{entry} at line {} cannot connect: {}", http.place.line, chain(&error)))
+        let cause = match HttpClient::new(http) {
+            Ok(_) => unusable_file(http.tls_config.as_ref()?)?,
+            Err(error) => chain(&error),
+        };
+        Some(format!("{entry} at line {} cannot connect: {cause}", http.place.line))
     });
     errors.collect()
+}
+
+/// Names a file that lacks its certificate or key. A client reads these files only for a request.
+fn unusable_file(tls: &TlsConfig) -> Option<String> {
+    for (setting, path) in [("ca_file", &tls.ca_file), ("cert_file", &tls.cert_file)] {
+        if !path.is_empty() && !CertificateDer::pem_file_iter(path).is_ok_and(|mut all| all.any(|one| one.is_ok())) {
+            return Some(format!("{setting}: {path} has no readable certificate in PEM"));
+        }
+    }
+    let lacks_key = !tls.key_file.is_empty() && PrivateKeyDer::from_pem_file(&tls.key_file).is_err();
+    lacks_key.then(|| format!("key_file: {} has no readable private key in PEM", tls.key_file))
 }
 
 fn failed(file: &Path, problems: &[String]) -> Error {
