@@ -22,6 +22,7 @@ pub struct Alerting {
     pub silences: Vec<Silence>,
     /// Value of the label `tenant` by which the Alertmanagers tell the tenant's alerts. It is empty for
     /// `prometheus.tenant`, and null if all Alertmanagers get the tenant in a header.
+    #[schema(required)]
     pub tenant_label: Option<String>,
 }
 
