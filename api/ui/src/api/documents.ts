@@ -1745,7 +1745,7 @@ export interface components {
              *     `prometheus.tenant`, and null if all Alertmanagers get the tenant in a header.
              * @default null
              */
-            tenant_label?: string | null;
+            tenant_label: string | null;
         };
         /** @description The counts that apply to a signal. */
         Amount: {
