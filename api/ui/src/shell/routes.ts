@@ -6,7 +6,11 @@ import { AlertsPage } from '../pages/alerts/alerts';
 import { RuleFormPage } from '../pages/alerts/rule-form';
 import { RulesPage } from '../pages/alerts/rules';
 import { SilencesPage } from '../pages/alerts/silences';
+import { ErrorsPage } from '../pages/errors/errors';
 import { ExplainPage } from '../pages/explain/explain';
+import { HostPage } from '../pages/hosts/host';
+import { HostsPage } from '../pages/hosts/hosts';
+import { PodPage } from '../pages/hosts/pod';
 import { LogsPage } from '../pages/logs/logs';
 import { MetricsPage } from '../pages/metrics/metrics';
 import { RelatedMetricsPage } from '../pages/metrics/related';
@@ -58,6 +62,10 @@ export const ROUTES: Route[] = [
   { ...DATA, path: 'graph', title: 'Metrics', page: MetricsPage, menu: 'Explore', key: 'm' },
   { ...DATA, path: 'ui/logs', title: 'Logs', page: LogsPage, menu: 'Explore', key: 'l' },
   { ...DATA, path: 'ui/traces', title: 'Traces', page: TracesPage, menu: 'Explore', key: 't' },
+  { ...DATA, path: 'ui/errors', title: 'Errors', page: ErrorsPage, menu: 'Explore', key: 'x' },
+  { ...DATA, path: 'ui/hosts', title: 'Hosts and pods', page: HostsPage, menu: 'Explore', key: 'p' },
+  { ...DATA, path: 'ui/host', title: 'Host', page: HostPage, below: 'ui/hosts' },
+  { ...DATA, path: 'ui/pod', title: 'Pod', page: PodPage, below: 'ui/hosts' },
   { ...DATA, path: 'ui/explain', title: 'Explain', page: ExplainPage, menu: 'Explore', key: 'e' },
   { ...TENANT, path: 'ui/views', title: 'Saved views', page: ViewsPage, menu: 'Explore', key: 'v' },
   { ...TENANT, path: 'ui/view/*', title: 'Saved view', page: OpenViewPage, below: 'ui/views' },

@@ -12,9 +12,14 @@ import { metricsTests } from './metrics';
 import { onCallTests } from './on-call';
 import { operateTests } from './operate';
 import { proxiesTests } from './proxies';
+import { realAlertsTests } from './real/alerts';
+import { realErrorsTests } from './real/errors';
+import { realHostsTests } from './real/hosts';
+import { realLogsTests } from './real/logs';
 import { servicesTests } from './services';
 import { shellTests } from './shell';
 import { closeBrowser } from './support/browser';
+import { closeReal, openReal, type Real } from './support/real';
 import { openShop, type Shop } from './support/shop';
 import { tierTests } from './tier';
 import { tracesTests } from './traces';
@@ -28,6 +33,13 @@ function onShop(...tests: ((shop: Shop) => void)[]): void {
   before(async () => void Object.assign(shop, await openShop()));
   after(() => shop.node.kill());
   for (const declare of tests) declare(shop);
+}
+
+function onRealData(...tests: ((real: Real) => void)[]): void {
+  const real = {} as Real;
+  before(async () => void Object.assign(real, await openReal()));
+  after(closeReal);
+  for (const declare of tests) declare(real);
 }
 
 /** This suite alone checks the look of every route, so it needs the tests that open a trace and a saved view. */
@@ -44,6 +56,8 @@ const SUITES: Record<string, () => void> = {
   signals: () => onShop(servicesTests, metricsTests, logsTests, explainTests, usageTests),
   demo: demoTests,
   'on-call': onCallTests,
+  real: () => onRealData(realLogsTests, realErrorsTests, realHostsTests),
+  conditions: () => onRealData(realAlertsTests),
   cluster: clusterTests,
   proxies: proxiesTests,
 };

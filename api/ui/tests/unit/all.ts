@@ -1,7 +1,9 @@
 // All unit tests. `.ci/ui` runs them.
 import './across';
 import './alerts';
+import './errors';
 import './figures';
+import './hosts';
 import './links';
 import './logs';
 import './metrics';

@@ -1,0 +1,5 @@
+// The exceptions of spans and logs, in groups.
+
+export function ErrorsPage() {
+  return <h1>Errors</h1>;
+}

@@ -1,0 +1,5 @@
+// One host.
+
+export function HostPage() {
+  return <h1>Host</h1>;
+}

@@ -1,0 +1,5 @@
+// The lists of hosts and pods.
+
+export function HostsPage() {
+  return <h1>Hosts and pods</h1>;
+}

@@ -1,0 +1,5 @@
+// One pod.
+
+export function PodPage() {
+  return <h1>Pod</h1>;
+}
