@@ -1,0 +1,44 @@
+// An exception with its stack trace, at the full width of its place.
+import { useRef } from 'preact/hooks';
+import { cut, visible } from '../core/format';
+import '../styles/exception.css';
+import { CopyButton, Text } from './basics';
+
+/** Characters of a stack trace that are drawn. The button copies all of them. */
+const MAX_DRAWN = 65_536;
+
+/** Each of the three texts may be empty. */
+export function Exception({ type, message, stack }: { type: string; message: string; stack: string }) {
+  const figure = useRef<HTMLElement>(null);
+  const heading = [type, message].filter(Boolean).join(': ');
+  if (!heading && !stack) return null;
+  // Most runtimes print the message in the stack trace. Go's has only frames.
+  const whole = stack !== '' && stack.includes(message) ? stack : `${heading}\n${stack}`.trim();
+  const select = () => {
+    const source = figure.current?.querySelector('pre') ?? figure.current?.querySelector('p');
+    if (source) getSelection()?.selectAllChildren(source);
+  };
+  return (
+    <figure class="exception" aria-label="Exception" ref={figure}>
+      <figcaption class="small">
+        <p>
+          <strong>
+            <Text value={type || 'Exception'} max={200} />
+          </strong>
+          {message && ': '}
+          <Text value={message} max={1000} />
+        </p>
+        <CopyButton text={whole} select={select} />
+      </figcaption>
+      {stack && (
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a long stack trace
+        <pre tabIndex={0}>
+          {cut(stack.trimEnd(), MAX_DRAWN)
+            .split(/\r?\n/)
+            .map((line) => visible(line))
+            .join('\n')}
+        </pre>
+      )}
+    </figure>
+  );
+}
