@@ -51,11 +51,12 @@ run_slices() {
   done
 }
 
-# has_passed_here SLICE: whether it has passed on a commit that differs from this checkout only in its pages.
+# has_passed_here SLICE: whether it has passed on a commit that differs from this checkout only in pages that it does not run.
 has_passed_here() {
-  local commit result
+  local commit result paths=(':!*.md' ':!docs')
+  if grep -qE "^$1 +manual:" chaos-tests/tiers.txt; then paths=(.); fi
   read -r _ commit result _ < <(slice_record | grep "^$1 ") && [ "$result" = passed ] &&
-    git diff --quiet "$commit" -- ':!*.md' ':!docs' 2>/dev/null
+    git diff --quiet "$commit" -- "${paths[@]}" 2>/dev/null
 }
 
 print_slices() {

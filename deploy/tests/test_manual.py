@@ -6,6 +6,7 @@ import re
 import unittest
 
 from common import ROOT
+from manual import steps_of
 
 DOCS = ROOT / "docs"
 LINKS_MAX = 2
@@ -90,3 +91,11 @@ class Manual(unittest.TestCase):
 
     def test_every_page_lies_within_two_links_of_the_index(self) -> None:
         self.assertEqual(set(DOCS.rglob("*.md")) - pages_near_index(), set())
+
+    def test_the_gate_or_a_slice_runs_each_page_with_examples(self) -> None:
+        [gate] = re.findall(r"^ +\.ci/manual (.*)$", (ROOT / ".ci/run").read_text(), re.M)
+        slices = re.findall(r"^slice-\d+ +manual:(\S+)", (ROOT / "chaos-tests/tiers.txt").read_text(), re.M)
+        places = [place for pattern in [*gate.split(), *slices] for place in ROOT.glob(pattern)]
+        pages = [page for page in [*ROOT.glob("*.md"), *DOCS.rglob("*.md")] if steps_of(page)]
+        self.assertIn(ROOT / "README.md", pages)
+        self.assertEqual([page for page in pages if sum(page.is_relative_to(place) for place in places) != 1], [])
