@@ -18,6 +18,8 @@ export interface Alertmanager {
   url: string;
   /** Alerts that the webhook has received. */
   notified: Notification[];
+  /** An address that answers with `notified` as JSON. */
+  notificationsUrl: string;
   alerts(): Promise<{ labels: Labels; status: { state: string; silencedBy: string[] } }[]>;
   silences(): Promise<{ id: string; comment: string; createdBy: string; endsAt: string; status: { state: string } }[]>;
   stop(): void;
@@ -36,13 +38,15 @@ export async function startAlertmanager(): Promise<Alertmanager> {
   const port = freePorts();
   const notified: Notification[] = [];
   const webhook = createServer(async (request, response) => {
-    notified.push(...JSON.parse(await text(request).catch(() => '{"alerts":[]}')).alerts);
-    response.writeHead(200, { connection: 'close' }).end();
+    const isCall = request.method === 'POST';
+    if (isCall) notified.push(...JSON.parse(await text(request).catch(() => '{"alerts":[]}')).alerts);
+    response.writeHead(200, { connection: 'close' }).end(isCall ? '' : JSON.stringify(notified));
   });
   webhook.listen(port + 1, '127.0.0.1').unref();
+  const notificationsUrl = `http://127.0.0.1:${port + 1}`;
 
   const cwd = mkdtempSync(join(scratch, 'alertmanager-'));
-  writeFileSync(join(cwd, 'config.yml'), JSON.stringify(configOf(`http://127.0.0.1:${port + 1}`)));
+  writeFileSync(join(cwd, 'config.yml'), JSON.stringify(configOf(notificationsUrl)));
   const args = [
     '--config.file=config.yml',
     '--storage.path=data',
@@ -59,5 +63,5 @@ export async function startAlertmanager(): Promise<Alertmanager> {
   const url = `http://127.0.0.1:${port}`;
   await until('the Alertmanager to be ready', async () => (await fetch(`${url}/-/ready`)).ok);
   const read = async (path: string) => (await fetch(`${url}/api/v2/${path}`)).json();
-  return { url, notified, alerts: () => read('alerts'), silences: () => read('silences'), stop };
+  return { url, notified, notificationsUrl, alerts: () => read('alerts'), silences: () => read('silences'), stop };
 }

@@ -1,7 +1,9 @@
 // Data that the tests send to their nodes.
-import { type Node, until } from './nodes';
+import { until } from './nodes';
 
 type Labels = Record<string, string>;
+/** A `Node`, or the node of the real data. */
+type Receiver = { url: string };
 
 export interface TestSpan {
   id: number;
@@ -17,13 +19,13 @@ export const nsAgo = (agoMs: number): bigint => BigInt(Date.now() - agoMs) * 1_0
 const attributes = (labels: Labels) =>
   Object.entries(labels).map(([key, stringValue]) => ({ key, value: { stringValue } }));
 
-export function post(node: Node, tenant: string, path: string, document: object): Promise<Response> {
+export function post(node: Receiver, tenant: string, path: string, document: object): Promise<Response> {
   const headers = { 'content-type': 'application/json', 'x-scope-orgid': tenant };
   return fetch(`${node.url}/${path}`, { method: 'POST', headers, body: JSON.stringify(document) });
 }
 
 /** Repeats a request as an agent does, because a busy node may ask for that. */
-async function store(node: Node, tenant: string, path: string, document: object): Promise<void> {
+async function store(node: Receiver, tenant: string, path: string, document: object): Promise<void> {
   await until(`${path} to take data`, async () => {
     const response = await post(node, tenant, path, document);
     if (!response.ok) throw new Error(await response.text());
@@ -33,7 +35,7 @@ async function store(node: Node, tenant: string, path: string, document: object)
 
 /** Sends lines whose times are one nanosecond apart. */
 export function pushLines(
-  node: Node,
+  node: Receiver,
   tenant: string,
   stream: Labels,
   lines: string[],
@@ -44,7 +46,7 @@ export function pushLines(
 }
 
 export function pushTrace(
-  node: Node,
+  node: Receiver,
   tenant: string,
   traceId: string,
   resource: Labels,
@@ -67,7 +69,7 @@ export function pushTrace(
 }
 
 /** Sends a trace in which each span has ten children. */
-export function pushLargeTrace(node: Node, tenant: string, traceId: string, spansCount: number): Promise<void> {
+export function pushLargeTrace(node: Receiver, tenant: string, traceId: string, spansCount: number): Promise<void> {
   const spans = Array.from({ length: spansCount }, (_, index) => ({
     id: index + 1,
     parent: index === 0 ? undefined : Math.ceil(index / 10),
@@ -80,7 +82,13 @@ export function pushLargeTrace(node: Node, tenant: string, traceId: string, span
 }
 
 /** Sends series of a gauge with a sample each minute, up to now. */
-export function pushGauge(node: Node, tenant: string, name: string, series: Labels[], samplesCount = 1): Promise<void> {
+export function pushGauge(
+  node: Receiver,
+  tenant: string,
+  name: string,
+  series: Labels[],
+  samplesCount = 1,
+): Promise<void> {
   const nowNs = nsAgo(1000);
   const dataPoints = series.flatMap((labels, index) =>
     Array.from({ length: samplesCount }, (_, minute) => ({
@@ -98,7 +106,7 @@ export const numbered = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, index) => `${prefix} ${index + 1}`);
 
 /** Sends a histogram of seconds, as a classic and a native one. Each second adds 3 to (1, 2] and 1 to (2, 4]. */
-export function pushHistograms(node: Node, tenant: string, classic: string, native: string): Promise<void> {
+export function pushHistograms(node: Receiver, tenant: string, classic: string, native: string): Promise<void> {
   const nowNs = nsAgo(1000);
   const points = (buckets: (counts: number[]) => object) => ({
     aggregationTemporality: 2,

@@ -1,4 +1,4 @@
-// Real nodes for the tests. Each one ends with the test process at the latest.
+// Real nodes and other programs for the tests. Each one ends with the test process at the latest.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 /** Longest wait for a condition. Only a failing test on a busy machine gets near it. */
 export const PATIENCE_MS = Number(process.env.TRINE_PATIENCE_S ?? 90) * 1000;
 
-const BINARY = process.env.TRINE_BIN ?? '';
+export const BINARY = process.env.TRINE_BIN ?? '';
 const isIsolated = Object.values(networkInterfaces()).every((addresses) =>
   addresses?.every(({ internal }) => internal),
 );
@@ -56,36 +56,30 @@ export async function until<T>(what: string, check: () => Promise<T> | T): Promi
 export const run = promisify(execFile);
 export const trine = (...args: string[]) => run(BINARY, args);
 
-export class Node {
-  readonly url: string;
+/** A process with a folder of its own, in which the file `log` has its output. */
+export class Program {
   readonly folder: string;
   private child?: ChildProcess;
 
-  constructor(
-    readonly name: string,
-    readonly port: number,
-    private readonly args: string[],
-  ) {
-    this.url = `http://127.0.0.1:${port}`;
+  constructor(readonly name: string) {
     this.folder = mkdtempSync(join(scratch, `${name}-`));
   }
 
-  start(): this {
+  launch([command = '', ...args]: string[], env = process.env): void {
     const log = openSync(join(this.folder, 'log'), 'a');
-    const child = spawn(BINARY, this.args, { cwd: this.folder, stdio: ['ignore', log, log], detached: true });
+    const child = spawn(command, args, { cwd: this.folder, env, stdio: ['ignore', log, log], detached: true });
     child.on('exit', () => running.delete(child));
     running.add(child);
-    // A node that a failed test has left behind must not keep the process alive.
+    // A program that a failed test has left behind must not keep the process alive.
     child.unref();
     this.child = child;
-    return this;
   }
 
-  async ready(): Promise<this> {
-    await until(`${this.name} to be ready`, async () => (await fetch(`${this.url}/ready`)).ok).catch((error) => {
+  /** Waits like `until`, and adds the end of the log to its error. */
+  async until(what: string, check: () => unknown): Promise<void> {
+    await until(what, check).catch((error) => {
       throw new Error(`${error.message}\n${readFileSync(join(this.folder, 'log'), 'utf8').slice(-3000)}`);
     });
-    return this;
   }
 
   async kill(): Promise<void> {
@@ -98,6 +92,29 @@ export class Node {
   /** Stops the process without ending it, as a machine that hangs. */
   freeze(): void {
     this.child?.kill('SIGSTOP');
+  }
+}
+
+export class Node extends Program {
+  readonly url: string;
+
+  constructor(
+    name: string,
+    readonly port: number,
+    private readonly args: string[],
+  ) {
+    super(name);
+    this.url = `http://127.0.0.1:${port}`;
+  }
+
+  start(): this {
+    this.launch([BINARY, ...this.args]);
+    return this;
+  }
+
+  async ready(): Promise<this> {
+    await this.until(`${this.name} to be ready`, async () => (await fetch(`${this.url}/ready`)).ok);
+    return this;
   }
 
   /** Sends a document to the admin API, or reads one. */
