@@ -4,6 +4,7 @@ pub(crate) mod connection;
 pub(crate) mod node;
 pub(crate) mod remote;
 pub(crate) mod sign_in;
+pub(crate) mod tenants;
 pub(crate) mod url;
 
 use std::time::{Duration, Instant};

@@ -42,6 +42,7 @@ use self::template::Values;
 use crate::client::block_on;
 use crate::client::connection::Connection;
 use crate::client::remote::{Access, Remote};
+use crate::client::tenants::empty_tenant;
 use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms, seconds};
 use crate::out;
@@ -145,7 +146,10 @@ pub fn run(flags: &CompareFlags) -> Result<(), Error> {
         write!(page, "{}", Html(&report)).and_then(|()| page.flush()).map_err(io("write the file of --html"))?;
     }
     out::document(flags.json, &report, || report.table())?;
-    report.objection().map_or(Ok(()), |text| Err(Error::Query(text)))
+    let Some(objection) = report.objection() else { return Ok(()) };
+    let client = flags.node.client()?;
+    let hint = block_on(async { Ok(empty_tenant(&client, flags.node.tenant()).await) })?;
+    Err(Error::Query(objection + &hint.unwrap_or_default()))
 }
 
 /// Asks one query at a time, which spares the old system and keeps the latencies free of queueing.

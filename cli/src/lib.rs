@@ -28,6 +28,7 @@ pub mod drop_rules;
 mod error;
 pub mod explain;
 pub mod export;
+mod folders;
 pub mod free_replicas;
 pub mod grafana;
 pub mod import;

@@ -29,6 +29,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time limit of a question that reads no samples. A register's change takes at most 8 s.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Memory of a shared series in two hash sets, which may be half empty.
+const SHARED_SERIES_BYTES: u64 = 40;
 
 /// The open stretch of all shards. `own` is the shard whose leader sends.
 struct Gathering<'a> {
@@ -109,6 +111,8 @@ impl Gathering<'_> {
             return Ok(());
         }
         let rounds = self.plan().await?;
+        let mut held = self.own.forwarder.context.budget.queries.account().open();
+        held.set(rounds.iter().map(|round| round.hashes.len() as u64 * SHARED_SERIES_BYTES).sum())?;
         let shared: HashSet<u64> = rounds.iter().flat_map(|round| &round.hashes).copied().collect();
         let mut rounds = rounds.into_iter();
         // The first round also sends all other series, so a stretch without many shared ones is read only once more.

@@ -152,3 +152,23 @@ fn highest<'a>(times: impl Iterator<Item = &'a TimeOf>) -> BTreeMap<u64, i64> {
     }
     by_id
 }
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+    use crate::rpc::proto::EntryFailure;
+
+    #[test]
+    fn the_ages_and_failures_of_a_reply_keep_their_bytes() {
+        let reply = ProgressReply {
+            ages: vec![TimeOf { id: 1, time_ms: 2 }],
+            failures: vec![EntryFailure { id: 3, text: "a".to_owned() }],
+            ..ProgressReply::default()
+        };
+        let ages = b"\x22\x0b\x09\x01\0\0\0\0\0\0\0\x10\x02";
+        let failures = b"\x2a\x0c\x09\x03\0\0\0\0\0\0\0\x12\x01a";
+        assert_eq!(reply.encode_to_vec(), [&ages[..], &failures[..]].concat());
+    }
+}

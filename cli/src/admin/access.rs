@@ -2,6 +2,7 @@
 use clap::{Args, Subcommand};
 use reqwest::{Method, RequestBuilder};
 use trine_protocol::admin::{AdminAccess, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
+use trine_protocol::overview::Overview;
 use trine_protocol::text::columns::listed;
 
 use super::super::out;
@@ -92,7 +93,11 @@ pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> 
         TokenCommand::Revoke { name } => {
             let request = client.request(Method::DELETE, &format!("{path}/{}", encoded(&name)));
             client.send(request).await?;
-            out::line(format_args!("revoked {name}; every node refuses it within 5 s"))
+            out::line(format_args!("revoked {name}; every node refuses it within 5 s"))?;
+            if client.get::<Overview>("/trine/v1/overview").await.is_ok_and(|overview| !overview.access.required) {
+                out::note("warning: access.mode is not `required`, so its clients go on like those without a token")?;
+            }
+            Ok(())
         }
         TokenCommand::List { json } => {
             let tokens: Vec<AdminToken> = client.get("/admin/v1/tokens").await?;

@@ -94,7 +94,15 @@ impl Client {
                 self.node.url
             ));
         }
-        Error::Admin(format!("{} answered {status}: {}", self.node.url, String::from_utf8_lossy(body)))
+        // A proxy's page of HTML would hide the advice.
+        let text = String::from_utf8_lossy(body);
+        let text = if text.trim_start().starts_with('<') { "a web page".to_owned() } else { printable(text.trim()) };
+        let advice = if status == StatusCode::NOT_FOUND {
+            "; check that --url has a node's HTTP port, by default 9090, and behind a proxy its path"
+        } else {
+            ""
+        };
+        Error::Admin(format!("{} answered {status}: {text}{advice}", self.node.url))
     }
 
     /// The node's release, if it is older than this program.

@@ -12,11 +12,10 @@ use super::question::Language;
 use super::sheet::{Datasource, Sheet, Target};
 use super::{dashboard, template};
 use crate::error::{Error, chain, io};
+use crate::folders::files_below;
 use crate::rules::groups_in;
 
 const FILE_BYTES_MAX: u64 = 32 << 20;
-/// Endings of the files that are read from a folder.
-const ENDINGS: [&str; 4] = ["json", "yaml", "yml", "rules"];
 
 #[derive(Debug, Default)]
 pub(super) struct Input {
@@ -67,19 +66,8 @@ impl Input {
     }
 
     fn walk(&mut self, root: &Path, reader: Reader) {
-        let mut seen = BTreeSet::new();
-        let mut pending = vec![root.to_owned()];
-        while let Some(path) = pending.pop() {
-            // Links may form a circle.
-            if path.canonicalize().is_ok_and(|real| !seen.insert(real)) {
-                continue;
-            }
-            let read = if path.is_dir() {
-                let found = entries(&path).map_err(io(format!("read {}", path.display())));
-                found.map(|found| pending.extend(found.into_iter().rev()))
-            } else {
-                reader(self, &path)
-            };
+        for found in files_below(root) {
+            let read = found.and_then(|path| reader(self, &path));
             self.problems.extend(read.err().map(|error| chain(&error)));
         }
     }
@@ -172,21 +160,6 @@ fn line_target(number: u64, line: &str) -> Target {
     });
     let (datasource, text) = named.unwrap_or((Datasource::Unknown, line));
     Target { name: format!("line {number}"), text: text.to_owned(), datasource, ..Target::default() }
-}
-
-/// The folders and fitting files in a folder, without hidden ones such as `.git`.
-fn entries(folder: &Path) -> std::io::Result<BTreeSet<PathBuf>> {
-    let mut found = BTreeSet::new();
-    for entry in folder.read_dir()? {
-        let entry = entry?;
-        let path = entry.path();
-        let fits =
-            path.extension().is_some_and(|ending| ENDINGS.iter().any(|known| ending.eq_ignore_ascii_case(known)));
-        if (fits || path.is_dir()) && !entry.file_name().to_string_lossy().starts_with('.') {
-            found.insert(path);
-        }
-    }
-    Ok(found)
 }
 
 fn text_of(path: &Path) -> Result<String, Error> {

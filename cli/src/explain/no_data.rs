@@ -1,20 +1,14 @@
 //! Advice for a subject without data: the services and tenants that have some.
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use serde_json::Value as Json;
 use trine_protocol::explain::Explanation;
-use trine_protocol::overview::Overview;
 use trine_protocol::tenant::TENANT_DEFAULT;
-use trine_protocol::text::columns::printable;
 
 use super::ExplainFlags;
 use super::text::period;
 use crate::client::Client;
-
-/// Longest wait for the names, which are only a help.
-const TIMEOUT: Duration = Duration::from_secs(5);
-const NAMES_MAX: usize = 20;
+use crate::client::tenants::{HINT_TIMEOUT, list, with_data};
 
 pub(super) async fn reason(client: &Client, flags: &ExplainFlags, explanation: &Explanation) -> String {
     let (subject, part) = match (&flags.service, &flags.alert) {
@@ -26,9 +20,9 @@ pub(super) async fn reason(client: &Client, flags: &ExplainFlags, explanation: &
     let period = period(explanation.start_ms, explanation.end_ms);
     let names = async {
         let services = if flags.service.is_some() { services(client, explanation).await } else { BTreeSet::new() };
-        list("services in this range", &services) + &list("tenants with data", &tenants(client).await)
+        list("services in this range", &services) + &list("tenants with data", &with_data(client).await)
     };
-    let names = tokio::time::timeout(TIMEOUT, names).await.unwrap_or_default();
+    let names = tokio::time::timeout(HINT_TIMEOUT, names).await.unwrap_or_default();
     format!("{subject} has no data in the tenant {tenant} from {period}; check {part}, --tenant and --start{names}")
 }
 
@@ -42,17 +36,4 @@ async fn services(client: &Client, explanation: &Explanation) -> BTreeSet<String
         names.extend(found[key].as_array().into_iter().flatten().filter_map(Json::as_str).map(str::to_owned));
     }
     names
-}
-
-async fn tenants(client: &Client) -> BTreeSet<String> {
-    let overview: Overview = client.get("/trine/v1/overview", &[]).await.unwrap_or_default();
-    let with_data = overview.tenants.into_iter().filter(|tenant| tenant.samples + tenant.lines + tenant.spans > 0);
-    with_data.map(|tenant| tenant.name).collect()
-}
-
-/// A further line with the first names, if there are any.
-fn list(title: &str, names: &BTreeSet<String>) -> String {
-    let first: Vec<String> = names.iter().take(NAMES_MAX).map(|name| printable(name)).collect();
-    let more = if names.len() > NAMES_MAX { ", …" } else { "" };
-    if names.is_empty() { String::new() } else { format!("\n{title}: {}{more}", first.join(", ")) }
 }

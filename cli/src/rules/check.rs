@@ -6,12 +6,12 @@ use trine_protocol::text::plural::counted;
 use trine_query::rules::group::{Kind, ReadOptions};
 
 use crate::error::Error;
-use crate::out;
 use crate::rules::RulesLanguage;
+use crate::{folders, out};
 
 #[derive(Debug, Args)]
 pub struct CheckRulesFlags {
-    /// Rule files of Prometheus, Mimir or Loki, PrometheusRules, ConfigMaps, or values of Helm charts.
+    /// Rule files of Prometheus, Mimir or Loki, PrometheusRules, ConfigMaps, values of Helm charts, or folders with them.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Language of the expressions.
@@ -24,6 +24,7 @@ pub struct CheckRulesFlags {
 
 pub fn run(flags: &CheckRulesFlags) -> Result<(), Error> {
     let CheckRulesFlags { ref files, language, ignore_unknown_fields } = *flags;
+    let files = &folders::expanded(files)?;
     let options = ReadOptions { ignore_unknown_fields, ignore_filters: false };
     let mut bad_files = 0;
     for path in files {

@@ -17,11 +17,11 @@ use super::{Part, RulesLanguage, located, read_each, stored};
 use crate::client::connection::Connection;
 use crate::client::node::Node;
 use crate::error::Error;
-use crate::out;
+use crate::{folders, out};
 
 #[derive(Debug, Args)]
 pub(crate) struct LoadFlags {
-    /// Files in any form that `trine check rules` reads.
+    /// Files in any form that `trine check rules` reads, or folders with such files.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Namespace of all groups [default: the file's `namespace`, or else the name of the Kubernetes object or the file].
@@ -44,7 +44,7 @@ type Groups = BTreeMap<(Language, String, String), Group>;
 
 pub(super) async fn run(flags: &LoadFlags) -> Result<(), Error> {
     let mut groups = Groups::new();
-    for file in &flags.files {
+    for file in &folders::expanded(&flags.files)? {
         add(&mut groups, file, flags.namespace.as_deref(), flags.language)?;
     }
     if groups.is_empty() {

@@ -21,6 +21,8 @@ use crate::tls::{self, Ends};
 
 /// Start of a file that tells its format.
 const HEAD_BYTES: u64 = 64 << 10;
+/// Prefixes that turn one route into another: `/loki` makes Prometheus' `/api/v1/query` that of Loki.
+const SHADOWED_PATHS: [&str; 3] = ["loki", "ui", "api/prom"];
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckFlags {
@@ -103,8 +105,22 @@ fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
         tls::load(&config.tls, &Ends::default()).map_err(refused)?;
     }
     out::line(format_args!("{}: no errors", file.display()))?;
+    if let Some(notice) = about_external_url(&config.prometheus.external_url) {
+        out::line(format_args!("notice: prometheus.external_url {notice}"))?;
+    }
     let prometheus = Path::new(&config.prometheus.config_file);
     if prometheus.exists() { check_prometheus(prometheus, syntax_only) } else { Ok(()) }
+}
+
+/// Returns the fault of an external URL, with which a node still starts.
+fn about_external_url(url: &str) -> Option<String> {
+    let Some(rest) = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")) else {
+        return (!url.is_empty()).then(|| "lacks http:// or https://, so the links of alerts do not work".to_owned());
+    };
+    let path = rest.split_once('/')?.1.trim_end_matches('/');
+    SHADOWED_PATHS.contains(&path).then(|| {
+        format!("has the path /{path}, below which some routes have another meaning; choose one such as /trine")
+    })
 }
 
 /// Reads a prometheus.yml. The error lists all of its problems.
@@ -124,8 +140,13 @@ fn check_prometheus(file: &Path, syntax_only: bool) -> Result<(), Error> {
     problems.extend(loaded.config.jobs_without_targets());
     if !syntax_only {
         // Files with targets may be written later.
-        let missing = loaded.missing_files().into_iter().filter(|file| file.setting != "file_sd_configs");
-        let missing: Vec<_> = missing.map(|file| format!("{}: {} does not exist", file.setting, file.path)).collect();
+        let (later, missing): (Vec<_>, Vec<_>) =
+            loaded.missing_files().into_iter().partition(|file| file.setting == "file_sd_configs");
+        for file in later {
+            out::line(format_args!("notice: file_sd_configs: {} does not exist yet, so it has no targets", file.path))?;
+        }
+        let missing: Vec<_> =
+            missing.iter().map(|file| format!("{}: {} does not exist", file.setting, file.path)).collect();
         problems.extend(if missing.is_empty() { unusable_clients(&loaded) } else { missing });
     }
     if problems.is_empty() { Ok(()) } else { Err(failed(file, &problems)) }
@@ -216,6 +237,16 @@ mod tests {
         std::fs::write(directory.path().join("bad.yml"), "globe: {}").unwrap();
         let result = run(CheckFlags { what: CheckWhat::Config { file, syntax_only } });
         result.map_err(|error| error.to_string().replace(&format!("{}/", directory.path().display()), ""))
+    }
+
+    #[test]
+    fn an_external_url_that_cannot_work_gets_a_notice() {
+        for (url, words) in [("example.com/trine", "lacks http://"), ("https://example.com/loki/", "the path /loki")] {
+            assert!(about_external_url(url).unwrap().contains(words), "{url}");
+        }
+        for url in ["", "http://example.com", "http://example.com/", "http://example.com/trine"] {
+            assert_eq!(about_external_url(url), None);
+        }
     }
 
     #[test]

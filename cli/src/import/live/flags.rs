@@ -59,10 +59,9 @@ impl FromFlags {
     /// The flags that choose the data. Secrets are left out, so an import continues with a renewed token.
     pub(super) fn identity(&self) -> Result<String, Error> {
         let headers = self.access().header_map()?;
-        Ok(format!(
-            "{:?}",
-            (headers.get(TENANT_HEADER), &self.from_user, &self.from_token_file, &self.from_allow_warning)
-        ))
+        let identity = format!("{:?}", (headers.get(TENANT_HEADER), &self.from_user, &self.from_token_file));
+        // Without the flag, the text is that of 0.3.0, whose interrupted imports thus continue.
+        Ok(self.from_allow_warning.iter().fold(identity, |text, warning| format!("{text} {warning:?}")))
     }
 
     fn access(&self) -> Access {

@@ -18,7 +18,10 @@ const SHOWN_NAMES_MAX: usize = 10;
 /// Call it before the load, whose own results would look like those of another system.
 pub(super) async fn find(node: &Node, changes: &[Change<'_>]) -> Vec<String> {
     let mut warnings = Vec::new();
-    match arriving_metrics(node, changes).await {
+    // This list also has the rules of files and of Kubernetes objects.
+    let running: Result<Value, Error> = node.ask(node.get("/api/v1/rules").query(&[("exclude_alerts", "true")])).await;
+    warnings.extend(running.as_ref().ok().and_then(|running| about_twins(changes, running)));
+    match arriving_metrics(node, changes, running).await {
         Ok(names) if names.is_empty() => {}
         Ok(names) => warnings.push(format!(
             "these metrics already arrive from outside, with samples of the last minutes: {}. While both systems record \
@@ -38,17 +41,45 @@ pub(super) async fn find(node: &Node, changes: &[Change<'_>]) -> Vec<String> {
     warnings
 }
 
+/// Names the new groups that already run under another namespace or from a file, with a rule of the same name.
+fn about_twins(changes: &[Change<'_>], running: &Value) -> Option<String> {
+    let (mut names, mut places) = (BTreeSet::new(), BTreeSet::new());
+    for change in changes.iter().filter(|change| change.old.is_none()) {
+        let is_loaded = |rule: &Value| change.new.rules.iter().any(|new| rule["name"] == new.name());
+        for group in items(&running["data"]["groups"]).iter().filter(|group| group["name"] == change.new.name) {
+            let place = group["file"].as_str().unwrap_or_default();
+            if place != change.namespace.as_str() && items(&group["rules"]).iter().any(is_loaded) {
+                names.insert(change.new.name.as_str());
+                places.insert(place);
+            }
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "Trine already evaluates groups with the same names and rules: {}, from {}. Both copies now run. If they are \
+         the same, remove one",
+        listed(names),
+        listed(places)
+    ))
+}
+
 /// The metrics of recording rules that have current samples, although no rule of the tenant records them.
-async fn arriving_metrics(node: &Node, changes: &[Change<'_>]) -> Result<BTreeSet<String>, Error> {
+async fn arriving_metrics(
+    node: &Node,
+    changes: &[Change<'_>],
+    running: Result<Value, Error>,
+) -> Result<BTreeSet<String>, Error> {
     let rules = changes.iter().flat_map(|change| &change.new.rules);
     let mut names: BTreeSet<&str> = rules.filter(|rule| !is_alert(rule)).map(Rule::name).collect();
     let mut arriving = BTreeSet::new();
     if names.is_empty() {
         return Ok(arriving);
     }
-    // This list also has the rules of files.
-    let running: Value = node.ask(node.get("/api/v1/rules").query(&[("type", "record")])).await?;
-    for rule in items(&running["data"]["groups"]).iter().flat_map(|group| items(&group["rules"])) {
+    let running = running?;
+    let running = items(&running["data"]["groups"]).iter().flat_map(|group| items(&group["rules"]));
+    for rule in running.filter(|rule| rule["type"] == "recording") {
         names.remove(rule["name"].as_str().unwrap_or_default());
     }
     for some in Vec::from_iter(names).chunks(QUERY_NAMES_MAX) {
@@ -109,4 +140,26 @@ fn listed(names: BTreeSet<&str>) -> String {
 
 fn items(array: &Value) -> &[Value] {
     array.as_array().map_or(&[], Vec::as_slice)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trine_query::rules::group::{Language, read_file};
+
+    use super::*;
+    use crate::rules::load::OPTIONS;
+
+    #[test]
+    fn a_group_that_runs_from_a_file_is_named() {
+        let text = "groups: [{name: g, rules: [{alert: A, expr: up}]}]";
+        let groups = read_file(text, Language::PromQl, OPTIONS).unwrap();
+        let namespace = "shop".to_owned();
+        let changes = [Change { language: Language::PromQl, namespace: &namespace, new: &groups[0], old: None }];
+        for (file, rule, is_warned) in [("/etc/a.yml", "A", true), ("/etc/a.yml", "B", false), ("shop", "A", false)] {
+            let running = json!({"data": {"groups": [{"name": "g", "file": file, "rules": [{"name": rule}]}]}});
+            let warning = about_twins(&changes, &running).unwrap_or_default();
+            assert_eq!(warning.contains(r#""g", from "/etc/a.yml""#), is_warned, "{warning}");
+        }
+    }
 }
