@@ -43,6 +43,7 @@ mod tenant_deletions;
 mod tier;
 mod upgrade;
 mod watches;
+mod weights;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -33,6 +33,7 @@ questions! {
     super::blocks::GiveUp => |node, question| question.answer(&node.context).await?;
     super::jobs::ListJobs => |node, question| question.answer(&node.services.jobs);
     super::pools::ListPools => |node, question| question.answer(&node.context, &node.services).await;
+    super::weights::WeighMetrics => |node, question| question.answer(&node.context).await;
     crate::deletion::lease::DeletionChanges => |node, question| question.answer(&node.context).await;
     crate::deletion::tenants::FollowTenant => |node, question| question.answer(&node.context).await;
     crate::forward::Gather => |node, question| question.answer(&node.services.forwarder).await?;

@@ -1,4 +1,6 @@
 //! The parts of a usage report that other nodes have.
+use std::collections::HashMap;
+
 use async_trait::async_trait;
 use trine_store::model::Signal;
 
@@ -25,4 +27,9 @@ pub trait Usage: Send + Sync + 'static {
 
     /// Returns the blocks of one replica of each shard that answers, cold ones too.
     async fn block_shares(&self, tenant: &str) -> Vec<BlockShare>;
+
+    /// Returns the bytes and samples of each metric in some of the newest blocks.
+    async fn metric_weights(&self, _tenant: &str) -> HashMap<String, (u64, u64)> {
+        HashMap::new()
+    }
 }

@@ -1,4 +1,6 @@
 //! The notes and blocks of all nodes, for the usage report.
+use std::collections::HashMap;
+
 use async_trait::async_trait;
 use trine_actors::UsageNotes;
 use trine_actors::blocks::{distinct_blocks, signal_of};
@@ -45,6 +47,10 @@ impl Usage for ClusterBackend {
 
     async fn block_shares(&self, tenant: &str) -> Vec<BlockShare> {
         distinct_blocks(self.cluster.blocks(Some(tenant)).await).iter().filter_map(share).collect()
+    }
+
+    async fn metric_weights(&self, tenant: &str) -> HashMap<String, (u64, u64)> {
+        self.cluster.metric_weights(tenant).await
     }
 }
 

@@ -11,6 +11,7 @@ mod selected;
 mod sizes;
 mod tables;
 mod tenant;
+mod weights;
 
 use std::ops::Range;
 use std::sync::Arc;

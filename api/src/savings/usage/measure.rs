@@ -107,6 +107,22 @@ pub(super) struct Measured {
     pub(super) held: Charge,
 }
 
+impl Measured {
+    /// Turns the samples of metrics into bytes, by the bytes and samples of each metric in blocks.
+    ///
+    /// A constant takes a small part of the bytes of a noisy gauge. A metric that no block has yet gets the mean.
+    pub(super) fn weigh_by_blocks(&mut self, in_blocks: &HashMap<String, (u64, u64)>) {
+        let bytes: f64 = in_blocks.values().map(|(bytes, _)| *bytes as f64).sum();
+        let samples: f64 = in_blocks.values().map(|(_, samples)| *samples as f64).sum();
+        let mean = bytes.max(1.0) / samples.max(1.0);
+        for (subject, weight) in self.weights.iter_mut().chain(&mut self.day_weights) {
+            let Subject::Metric(name) = subject else { continue };
+            let own = in_blocks.get(name).filter(|(bytes, samples)| *bytes > 0 && *samples > 0);
+            *weight *= own.map_or(mean, |(bytes, samples)| *bytes as f64 / *samples as f64);
+        }
+    }
+}
+
 /// The way of a report's queries.
 #[derive(Clone, Copy)]
 pub(super) struct Asker<'a> {

@@ -84,6 +84,7 @@ async fn make(api: &Api, ctx: &QueryContext, wanted: Wanted) -> Result<(UsageRep
     let (mut names, mut newest) = (Names::new(), None);
     if let Some(metrics) = signals.first_mut().filter(|first| first.signal == Signal::Metrics) {
         names = rows::names(asker, &reads.table.notes, metrics.sizes.whole, &mut metrics.held).await;
+        metrics.weigh_by_blocks(&api.usage().metric_weights(&ctx.tenant).await);
         newest = metrics.sizes.windows.first().copied();
     }
     let (mut report, completeness) = heading(api, ctx, &reads, &signals);

@@ -142,7 +142,7 @@ impl TenantIndex {
         names.binary_search_by(|(n, _)| n.as_str().cmp(name)).ok().map(|at| names[at].1)
     }
 
-    fn postings_of(&self, name: &str) -> Result<Option<Arc<NamePostings>>> {
+    pub(super) fn postings_of(&self, name: &str) -> Result<Option<Arc<NamePostings>>> {
         let Some(extent) = self.postings_extent(name) else { return Ok(None) };
         let series_count = self.directory.series_count;
         let postings = self.piece(extent, "postings", |raw| {
@@ -153,7 +153,7 @@ impl TenantIndex {
         Ok(Some(postings))
     }
 
-    fn symbol(&self, at: u32) -> Result<&str> {
+    pub(super) fn symbol(&self, at: u32) -> Result<&str> {
         self.symbols.get(at).map_err(|source| self.decode_error("symbols", source))
     }
 

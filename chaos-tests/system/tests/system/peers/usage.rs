@@ -192,3 +192,22 @@ async fn a_service_that_has_fallen_silent_has_bytes_but_none_a_day() {
     let found: Vec<_> = rows.iter().map(|row| (row.what.contains("old"), row.bytes > 0, row.share.round())).collect();
     assert_eq!(found, [(false, true, 1.0), (true, true, 0.0)]);
 }
+
+#[tokio::test]
+async fn a_constant_takes_fewer_bytes_than_a_noisy_gauge_with_as_many_samples() {
+    let cluster = settled_cluster(&["cluster.shards=1", "telemetry.ingest_own=false"]).await;
+    until_settings(&cluster).await;
+    let start_ns = now_ns() - 3_000_000_000_000;
+    let metric = |name: &str, value: fn() -> f64| {
+        let point = |n: i64| json!({"timeUnixNano": (start_ns + n * 1_000_000_000).to_string(), "asDouble": value()});
+        json!({"name": name, "gauge": {"dataPoints": (0..2000).map(point).collect::<Vec<_>>()}})
+    };
+    let metrics = [metric("constant", || 1.0), metric("noisy", rand::random)];
+    let body = json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": metrics}]}]}).to_string();
+    cluster.http.post("/v1/metrics", &[JSON, SHOP], body.into()).await.success().unwrap();
+    cluster.flush().await;
+    for node in &cluster.nodes {
+        let found = report(&node.http, TENANT).await;
+        assert!(row(&found, "noisy").bytes > 20 * row(&found, "constant").bytes, "{found:?}");
+    }
+}
