@@ -154,11 +154,12 @@ impl Balancer {
         self.is_busy = is_busy || !lapsed.is_empty();
         let mut outcome = Ok(());
         for command in commands {
-            info!(?command, "placing replicas and leaders");
+            let change = meta.described(&command);
+            info!(change, "placing replicas and leaders");
             match context.meta_propose(&command).await {
                 Ok(_) => {}
                 Err(meta::Error::Refused(refusal)) => {
-                    warn!(%refusal, ?command, "the metadata refused a change of the placement");
+                    warn!(%refusal, change, "the metadata refused a change of the placement");
                     outcome = Err(Failure::new(format!("change the placement: {refusal}")));
                 }
                 Err(error) => {

@@ -4,6 +4,7 @@ mod backfill;
 mod backups;
 mod command;
 mod demotion;
+mod described;
 mod election;
 mod envelope;
 mod error;

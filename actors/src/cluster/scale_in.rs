@@ -63,7 +63,7 @@ pub(super) async fn follow(context: &NodeContext, scale: &Scale) -> bool {
     let comeback = if is_surplus { None } else { comeback(context, &meta, scale) };
     if has_caught_up && let Some(command) = comeback.or_else(|| drain(&meta, surplus)) {
         match context.meta_command(&command).await {
-            Ok(_) => info!(?command, "following the scale of the StatefulSet"),
+            Ok(_) => info!(change = meta.described(&command), "following the scale of the StatefulSet"),
             Err(error) => debug!(error = chain(&error), "the cluster does not follow the scale yet, retrying"),
         }
     }
