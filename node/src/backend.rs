@@ -222,6 +222,7 @@ impl Health for ClusterBackend {
             restless: self.cluster.restless_shard(),
             other_files: self.cluster.other_files(),
             unsupported: self.cluster.prometheus().unsupported(),
+            alertmanagers: self.cluster.failing_alertmanagers(),
             scraping: self.cluster.scrape_troubles(),
             configuration: self.cluster.prometheus().error(),
         }

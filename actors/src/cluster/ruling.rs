@@ -20,6 +20,11 @@ impl Cluster {
         self.services.ruler.notifier.alertmanagers()
     }
 
+    /// URLs of the Alertmanagers that have not accepted this node's last alerts.
+    pub fn failing_alertmanagers(&self) -> Vec<String> {
+        self.services.ruler.notifier.failing()
+    }
+
     /// States of a tenant's alerts and silences in the Alertmanagers.
     pub async fn alerting(&self, tenant: &str) -> Alerting {
         self.services.ruler.alerting(tenant).await

@@ -189,6 +189,16 @@ impl Notifier {
         all
     }
 
+    /// URLs of the Alertmanagers whose last request has failed.
+    pub(crate) fn failing(&self) -> Vec<String> {
+        let mut urls = Vec::new();
+        for members in self.current.load().groups.iter().map(|group| group.members()) {
+            let failing = members.active.iter().filter(|(_, sender)| sender.mailbox.is_failing.load(Relaxed));
+            urls.extend(failing.map(|(url, _)| url.clone()));
+        }
+        urls
+    }
+
     /// Counters behind the metrics `prometheus_notifications_…`, one entry for each active Alertmanager.
     pub(crate) fn counts(&self) -> Vec<AlertmanagerCounts> {
         let groups = self.current.load().groups.iter().map(|group| group.members()).collect::<Vec<_>>();

@@ -51,6 +51,8 @@ pub struct Troubles {
     pub other_files: Vec<String>,
     /// Parts of Prometheus' configuration that cannot run here, with the reasons.
     pub unsupported: Vec<(String, String)>,
+    /// URLs of the Alertmanagers that have not accepted this node's last alerts.
+    pub alertmanagers: Vec<String>,
     /// Reasons why scrape jobs may lack targets.
     pub scraping: Vec<String>,
     /// Shard that has moved too often lately, because of which nothing is balanced by itself.

@@ -132,6 +132,11 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
             "Prometheus' configuration or its rule files on {nodes} differ from those of this node. Give all nodes the same files, because each has a part of the groups and targets."
         ));
     }
+    for url in &troubles.alertmanagers {
+        texts.push(format!(
+            "The Alertmanager {url} has not accepted the last alerts of this node. The node retries, and its log has the reason."
+        ));
+    }
     texts.extend(troubles.expiry.iter().cloned());
     texts.extend(idle_jobs(troubles));
     texts.extend(troubles.scraping.iter().map(|trouble| format!("Scraping: {trouble}.")));
@@ -225,6 +230,7 @@ mod tests {
             (true, Troubles { expiring: vec!["ops".to_owned()], ..Troubles::default() }, &["token ops expires"]),
             (true, Troubles { scraping: vec!["no room".to_owned()], ..Troubles::default() }, &["Scraping: no room."]),
             (true, Troubles { is_restore_unconfirmed: true, ..Troubles::default() }, &["trine backup confirm"]),
+            (true, Troubles { alertmanagers: vec!["a".to_owned()], ..Troubles::default() }, &["Alertmanager a has"]),
             (true, Troubles { is_open: true, ..Troubles::default() }, &["the same cluster.key"]),
             (
                 false,
