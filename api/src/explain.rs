@@ -143,7 +143,7 @@ impl Guard for Limits<'_> {
                 Signal::Metrics => Language::PromQl,
                 Signal::Spans => Language::TraceQl,
             };
-            let dropped = self.call.dropped(language, query, || (range.start_ms, range.end_ms));
+            let dropped = self.call.dropped(language, query, || (range.start_ms, range.end_ms)).await;
             self.dropped.lock().unwrap_or_else(PoisonError::into_inner).extend(dropped);
             inner_queries::check(self.call.into(), self.ctx, (language, query), range.ns()).await
         })

@@ -1,5 +1,6 @@
 //! What every request shares: the cluster, the settings, the budget, the counters, the clock.
 pub(crate) mod growths;
+mod idle_drops;
 pub(crate) mod last_refusals;
 pub(crate) mod latest;
 pub(crate) mod notes;
@@ -18,12 +19,14 @@ use arc_swap::ArcSwap;
 use tokio::sync::mpsc;
 use trine_protocol::admin::AdminLedgerRow;
 use trine_query::memory::Account;
+use trine_query::savings::DropRule;
 use trine_query::scatter::QueryContext;
 use trine_store::fair::{Limit, Report};
 use trine_store::model::{Signal, Slot};
 use trine_store::shard::PartOutcome;
 
 use self::growths::Growths;
+use self::idle_drops::IdleDrops;
 use self::last_refusals::LastRefusals;
 use self::latest::Latest;
 use self::notes::Notes;
@@ -83,6 +86,7 @@ struct Inner {
     running: RunningQueries,
     notes: Notes,
     last_refusals: LastRefusals,
+    idle_drops: IdleDrops,
     ledger_rows: Latest<Vec<AdminLedgerRow>>,
 }
 
@@ -123,6 +127,7 @@ impl Api {
             running: RunningQueries::default(),
             notes,
             last_refusals: LastRefusals::default(),
+            idle_drops: IdleDrops::default(),
             ledger_rows: Latest::default(),
         }))
     }
@@ -288,6 +293,11 @@ impl Api {
     pub(crate) async fn ledger_rows(&self) -> Arc<Vec<AdminLedgerRow>> {
         let accounts = Arc::clone(&self.0.backend.accounts);
         self.0.ledger_rows.get(async move { accounts.ledger().await.facts }).await.unwrap_or_default()
+    }
+
+    /// Removes the drop rules that have dropped nothing. Each rule comes with its tenant.
+    pub(crate) async fn remove_idle_drops(&self, rules: &mut Vec<(&str, &DropRule)>) {
+        self.0.idle_drops.remove_idle(&*self.0.backend.accounts, rules).await;
     }
 
     pub(crate) fn last_refusals(&self) -> &LastRefusals {

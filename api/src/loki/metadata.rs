@@ -187,7 +187,7 @@ async fn volumes(call: Call, over_time: bool) -> Outcome {
     };
     let ctx = query_limits::context(&call)?;
     let mut answer = logql::index_volume(&call.scatter(), &ctx, &query).await?;
-    answer.completeness.notes.extend(call.dropped_lines(text, (start_ns, end_ns)));
+    answer.completeness.notes.extend(call.dropped_lines(text, (start_ns, end_ns)).await);
     // As the contract has it: a matrix whose every series has one point is a vector.
     let matrix = over_time && answer.value.iter().any(|v| v.points.len() != 1);
     let mut writer = render::open(&ctx);

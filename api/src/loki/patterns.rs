@@ -23,7 +23,7 @@ pub(crate) async fn find(call: &Call, ctx: &QueryContext) -> Result<logql::Patte
     call.note(Language::LogQl, selector);
     query_limits::check_bytes(call.into(), ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
     let mut found = logql::patterns(&call.scatter(), ctx, selector, (start_ns, end_ns, step_ns)).await?;
-    found.completeness.notes.extend(call.dropped_lines(selector, (start_ns, end_ns)));
+    found.completeness.notes.extend(call.dropped_lines(selector, (start_ns, end_ns)).await);
     Ok(found)
 }
 

@@ -63,7 +63,7 @@ pub(crate) async fn run_instant(call: &Call, ctx: &QueryContext) -> Result<LogAn
     aside::weigh(ctx, answer.held.bytes()).await?;
     answer.warnings.extend(params::wrong_units(call));
     answer.warnings.extend(warning);
-    answer.warnings.extend(call.dropped_lines(&query.query, (query.time_ns, query.time_ns)));
+    answer.warnings.extend(call.dropped_lines(&query.query, (query.time_ns, query.time_ns)).await);
     Ok(answer)
 }
 
@@ -111,7 +111,7 @@ pub(crate) async fn run_range(call: &Call, ctx: &QueryContext, query: String) ->
     let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
     aside::weigh(ctx, answer.held.bytes()).await?;
     answer.warnings.extend(warning);
-    answer.warnings.extend(call.dropped_lines(&query.query, (query.start_ns, query.end_ns)));
+    answer.warnings.extend(call.dropped_lines(&query.query, (query.start_ns, query.end_ns)).await);
     Ok(with_hidden_kept(call, answer))
 }
 

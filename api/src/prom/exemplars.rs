@@ -36,7 +36,7 @@ pub(super) async fn exemplars(call: Call) -> Outcome {
     found
         .completeness
         .notes
-        .extend(call.dropped(Language::PromQl, p.get("query").unwrap_or_default(), || (start_ms, end_ms)));
+        .extend(call.dropped(Language::PromQl, p.get("query").unwrap_or_default(), || (start_ms, end_ms)).await);
     let mut writer = open(&ctx.memory);
     writer.list(&found.series, push_series)?;
     // Without warnings about the unit of times: Grafana's probe sends milliseconds.

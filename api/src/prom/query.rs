@@ -102,7 +102,7 @@ pub(crate) async fn run_instant<T>(call: &Call, respond: Respond<T>) -> Result<T
     let mut watched = Watched::instant(&ctx.tenant, &query, started, config.slow_query_ms);
     let found = promql::instant_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
     let mut answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
-    answer.warnings.extend(call.dropped_series(&query.query, (time_ms, time_ms), query.lookback_ms));
+    answer.warnings.extend(call.dropped_series(&query.query, (time_ms, time_ms), query.lookback_ms).await);
     query_limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     aside::weigh(&ctx, answer.held.bytes()).await?;
@@ -125,7 +125,7 @@ pub(crate) async fn run_range<T>(call: &Call, respond: Respond<T>) -> Result<T, 
     let mut watched = Watched::range(&ctx.tenant, &query, started, config.slow_query_ms);
     let found = promql::range_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
     let mut answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
-    answer.warnings.extend(call.dropped_series(&query.query, (query.start_ms, query.end_ms), query.lookback_ms));
+    answer.warnings.extend(call.dropped_series(&query.query, (query.start_ms, query.end_ms), query.lookback_ms).await);
     query_limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     aside::weigh(&ctx, answer.held.bytes()).await?;

@@ -99,8 +99,12 @@ pub(super) async fn series(call: Call) -> Outcome {
     let mut writer = open(&ctx.memory);
     writer.list(&answer.value, push_labels)?;
     let mut warnings = metadata_warnings(&call.params, answer.truncated, &answer.completeness);
-    let dropped = |text| call.dropped(Language::PromQl, text, || (start_ms, end_ms));
-    warnings.extend(BTreeSet::from_iter(call.params.distinct("match[]", SELECTORS_MAX)?.into_iter().flat_map(dropped)));
+    let mut dropped = BTreeSet::new();
+    let texts = call.params.distinct("match[]", SELECTORS_MAX)?;
+    for text in texts {
+        dropped.extend(call.dropped(Language::PromQl, text, || (start_ms, end_ms)).await);
+    }
+    warnings.extend(dropped);
     close(writer, &warnings, &[], &answer.completeness)
 }
 

@@ -178,7 +178,7 @@ pub(crate) async fn run(
         outcome => or_first_series(outcome, &scatter, ctx, &request).await?,
     };
     let end_ns = request.start_ns.saturating_add(request.step_ns.saturating_mul(request.count.into()));
-    call.note_dropped(&request.query, (request.start_ns, end_ns), &mut answer.completeness);
+    call.note_dropped(&request.query, (request.start_ns, end_ns), &mut answer.completeness).await;
     answer.completeness.notes.extend(kept::uncounted(&call.api, &call.tenant, Signal::Traces, request.start_ns));
     watched.inspected(answer.metrics, answer.series.len());
     Ok((request, answer))

@@ -25,7 +25,7 @@ pub(crate) async fn run(call: &Call, ctx: &QueryContext) -> Result<SearchAnswer,
     let mut watched = Watched::search(&ctx.tenant, &request, call.api.config().slow_query_ms);
     let mut answer = traceql::search(&call.scatter_with_kept(), ctx, &request).await?;
     if let SearchQuery::TraceQl(query) = &request.query {
-        call.note_dropped(query, (request.start_ns, request.end_ns), &mut answer.completeness);
+        call.note_dropped(query, (request.start_ns, request.end_ns), &mut answer.completeness).await;
     }
     watched.inspected(answer.metrics, answer.traces.len());
     Ok(answer)

@@ -20,6 +20,12 @@ impl Accounts for ClusterBackend {
         ledger(Summary::new(self.cluster.ledger(Verify::No, true).await))
     }
 
+    fn has_lost_counts(&self) -> bool {
+        let meta = self.cluster.meta();
+        // A drained node may be stopped, and the ledger then does not miss it.
+        !meta.gone.is_empty() || !meta.retiring.is_empty() || meta.restored.is_some()
+    }
+
     async fn verify_ledger(&self, start: bool, cold: bool) -> AdminVerification {
         let start = match (start, cold) {
             (false, _) => Verify::No,

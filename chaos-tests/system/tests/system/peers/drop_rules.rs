@@ -55,6 +55,7 @@ pub(crate) async fn change_under_retries(cluster: &Cluster) -> (i64, u64) {
     repeat(&[before_ms]).await;
     trine(cluster, "drop add pings --logs {app=`cart`}|detected_level=`debug` --keep 25%", 0, &[]).await;
     let from_ms = until_known(cluster, "from_ms").await;
+    assert_eq!(stored(&cluster.http, from_ms).await, (0, false), "a rule that has dropped nothing gives no warning");
     repeat(&[before_ms, from_ms]).await;
     trine(cluster, "drop remove pings", 0, &[]).await;
     let until_ms = until_known(cluster, "until_ms").await;
