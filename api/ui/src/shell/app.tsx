@@ -8,7 +8,7 @@ import { ViewContext } from '../core/view';
 import { Empty, Notice, Notices } from '../parts/basics';
 import { isStart, tenantOf, viewOf } from './choices';
 import { Keys } from './keys';
-import { Menu } from './menu';
+import { Menu, SectionTabs } from './menu';
 import { NodeNotices, PartialNotice, TenantNotice } from './notices';
 import { isAllowed, type Route, routeOf } from './routes';
 import { SignIn } from './sign-in';
@@ -54,7 +54,8 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
         <Menu overview={overview} route={route} />
         <TopBar overview={overview} route={route} />
         <main key={shown.path} class={menu === 'Operate' ? 'operate' : undefined}>
-          <NodeNotices overview={overview} contactError={contactError} />
+          {route && <SectionTabs overview={overview} route={route} />}
+          <NodeNotices overview={overview} contactError={contactError} showsTroubles={menu === 'Operate'} />
           <Notices tone="bad" texts={faults} />
           {allowed && route.uses.length > 0 && menu !== 'Alerting' && <TenantNotice overview={overview} />}
           <PartialNotice />

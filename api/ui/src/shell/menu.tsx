@@ -4,10 +4,10 @@ import { change, urlOf } from '../core/address';
 import { grouped } from '../core/frame';
 import { useView } from '../core/view';
 import { FiringCount } from '../pages/alerts/firing';
-import { Text } from '../parts/basics';
+import { Badge, Tabs, Text } from '../parts/basics';
 import { showsKeys } from './keys';
 import { switchTheme } from './preferences';
-import { isAllowed, ROUTES, type Route } from './routes';
+import { isAllowed, ROUTES, type Route, tabsOf } from './routes';
 
 export function Logo() {
   return (
@@ -34,10 +34,31 @@ export function ZoneButton({ look }: { look: 'minor' | 'phone' }) {
   );
 }
 
+function TroubleCount({ overview: { troubles } }: { overview: Overview }) {
+  if (troubles.length === 0) return null;
+  return <Badge tone="warn">{troubles.length === 1 ? '1 problem' : `${troubles.length} problems`}</Badge>;
+}
+
+/** The pages that share an entry of the menu. */
+export function SectionTabs({ overview, route }: { overview: Overview; route: Route }) {
+  const { link } = useView();
+  const tabs = tabsOf(route.section, overview);
+  if (tabs.length < 2) return null;
+  return (
+    <Tabs
+      label={`Tabs of ${route.section}`}
+      tabs={tabs.map(({ path, title }) => ({ name: title, href: link(path), current: path === route.path }))}
+    />
+  );
+}
+
 export function Menu({ overview, route, onLeave }: { overview: Overview; route?: Route; onLeave?(): void }) {
   const { link } = useView();
-  const entries = ROUTES.filter((entry) => entry.menu && isAllowed(entry, overview));
-  const current = route?.below ?? route?.path;
+  // A section's entry opens its first tab.
+  const entries = ROUTES.filter((entry) =>
+    entry.section ? tabsOf(entry.section, overview)[0] === entry : entry.menu && isAllowed(entry, overview),
+  );
+  const current = tabsOf(route?.section, overview)[0]?.path ?? route?.below ?? route?.path;
   return (
     <nav class="menu" aria-label="Pages">
       <a class="brand" href={urlOf('')}>
@@ -46,10 +67,12 @@ export function Menu({ overview, route, onLeave }: { overview: Overview; route?:
       </a>
       {[...grouped(entries, (entry) => entry.menu ?? '')].map(([group, pages]) => (
         <div class="group" key={group}>
-          <span>{group}</span>
-          {pages.map(({ path, title }) => (
+          <span>
+            {group} {group === 'Operate' && <TroubleCount overview={overview} />}
+          </span>
+          {pages.map(({ path, title, section }) => (
             <a key={path} href={link(path)} onClick={onLeave} aria-current={path === current ? 'page' : undefined}>
-              {title} {path === 'alerts' && <FiringCount />}
+              {section ?? title} {path === 'alerts' && <FiringCount />}
             </a>
           ))}
         </div>

@@ -10,9 +10,16 @@ import { isStart } from './choices';
 
 const LISTED_MAX = 20;
 
-export function NodeNotices({ overview, contactError }: { overview: Overview; contactError?: string }) {
+interface NodeProps {
+  overview: Overview;
+  contactError?: string;
+  /** Other pages have only a badge in the menu, because their readers can seldom mend the node. */
+  showsTroubles: boolean;
+}
+
+export function NodeNotices({ overview, contactError, showsTroubles }: NodeProps) {
   if (contactError) return <Notices tone="bad" texts={[`${contactError} The page keeps trying.`]} />;
-  if (overview.ready && overview.troubles.length === 0) return null;
+  if (overview.ready && (overview.troubles.length === 0 || !showsTroubles)) return null;
   return (
     <Notice tone="warn">
       <strong>{overview.ready ? 'This node reports trouble.' : 'This node is not ready.'}</strong>

@@ -45,6 +45,8 @@ export interface Route {
   needs: 'read' | 'all_tenants' | 'admin';
   /** Group in the menu. Pages without one are reached by links. */
   menu?: 'Explore' | 'Alerting' | 'Operate';
+  /** Entry of the menu that has this page as one of its tabs. */
+  section?: 'Cluster' | 'Ingest' | 'Storage' | 'Access';
   /** Path of the menu's entry that stands for this page. */
   below?: string;
   /** Key that opens the page after `g`. */
@@ -56,6 +58,7 @@ export interface Route {
 const DATA: Pick<Route, 'uses' | 'needs' | 'isView'> = { uses: ['tenant', 'range'], needs: 'read', isView: true };
 const TENANT: Pick<Route, 'uses' | 'needs'> = { uses: ['tenant'], needs: 'read' };
 const ADMIN: Pick<Route, 'uses' | 'needs' | 'menu'> = { uses: [], needs: 'admin', menu: 'Operate' };
+const SAVING: Omit<Route, 'path' | 'title' | 'page'> = { ...TENANT, menu: 'Operate', section: 'Storage' };
 
 export const ROUTES: Route[] = [
   { ...DATA, path: '', title: 'Home', page: StartPage, menu: 'Explore', key: 'h' },
@@ -79,20 +82,27 @@ export const ROUTES: Route[] = [
   { ...TENANT, path: 'ui/silences', title: 'Silences', page: SilencesPage, menu: 'Alerting' },
   { ...DATA, path: 'ui/alert', title: 'Alert', page: AlertPage, below: 'alerts' },
   { ...DATA, path: 'ui/rule', title: 'Rule', page: RuleFormPage, below: 'rules', isView: false },
-  { path: 'targets', title: 'Targets', page: TargetsPage, uses: [], needs: 'all_tenants', menu: 'Operate' },
-  { ...ADMIN, path: 'ui/cluster', title: 'Cluster', page: ClusterPage, key: 'c' },
-  { ...ADMIN, path: 'ui/rebalance', title: 'Rebalance', page: RebalancePage },
-  { ...ADMIN, path: 'ui/memory', title: 'Memory', page: MemoryPage },
-  { ...ADMIN, path: 'ui/queries', title: 'Queries', page: QueriesPage },
-  { ...TENANT, path: 'ui/usage', title: 'Usage', page: UsagePage, menu: 'Operate' },
-  { ...TENANT, path: 'ui/keep', title: 'Keep rules', page: KeepPage, below: 'ui/usage' },
-  { ...TENANT, path: 'ui/drop', title: 'Drop rules', page: DropPage, below: 'ui/usage' },
-  { ...ADMIN, path: 'ui/retention', title: 'Retention', page: RetentionPage },
-  { ...ADMIN, path: 'ui/backups', title: 'Backups', page: BackupsPage },
-  { ...ADMIN, path: 'ui/cardinality', title: 'Cardinality', page: CardinalityPage, uses: ['tenant'] },
-  { ...ADMIN, path: 'ui/ledger', title: 'Ledger', page: LedgerPage },
-  { ...ADMIN, path: 'ui/limits', title: 'Limits', page: LimitsPage, uses: ['tenant'] },
-  { ...ADMIN, path: 'ui/tokens', title: 'Tokens', page: TokensPage },
+  { ...ADMIN, section: 'Cluster', path: 'ui/cluster', title: 'Cluster', page: ClusterPage, key: 'c' },
+  { ...ADMIN, section: 'Cluster', path: 'ui/rebalance', title: 'Rebalance', page: RebalancePage },
+  { ...ADMIN, section: 'Cluster', path: 'ui/memory', title: 'Memory', page: MemoryPage },
+  { ...ADMIN, section: 'Cluster', path: 'ui/queries', title: 'Queries', page: QueriesPage },
+  { ...ADMIN, section: 'Ingest', path: 'targets', title: 'Targets', page: TargetsPage, needs: 'all_tenants' },
+  {
+    ...ADMIN,
+    section: 'Ingest',
+    path: 'ui/cardinality',
+    title: 'Cardinality',
+    page: CardinalityPage,
+    uses: ['tenant'],
+  },
+  { ...ADMIN, section: 'Ingest', path: 'ui/ledger', title: 'Ledger', page: LedgerPage },
+  { ...SAVING, path: 'ui/usage', title: 'Usage', page: UsagePage },
+  { ...SAVING, path: 'ui/keep', title: 'Keep rules', page: KeepPage },
+  { ...SAVING, path: 'ui/drop', title: 'Drop rules', page: DropPage },
+  { ...ADMIN, section: 'Storage', path: 'ui/retention', title: 'Retention', page: RetentionPage },
+  { ...ADMIN, section: 'Storage', path: 'ui/backups', title: 'Backups', page: BackupsPage },
+  { ...ADMIN, section: 'Access', path: 'ui/tokens', title: 'Tokens', page: TokensPage },
+  { ...ADMIN, section: 'Access', path: 'ui/limits', title: 'Limits', page: LimitsPage, uses: ['tenant'] },
 ];
 
 export const routeOf = (path: string): Route | undefined =>
@@ -102,3 +112,7 @@ export function isAllowed({ needs }: Route, { access }: Overview): boolean {
   if (!access.required) return true;
   return needs === 'all_tenants' ? access.admin || (access.read && access.all_tenants) : access[needs];
 }
+
+/** Returns the pages of a section that the user may open. */
+export const tabsOf = (section: Route['section'], overview: Overview): Route[] =>
+  section ? ROUTES.filter((route) => route.section === section && isAllowed(route, overview)) : [];

@@ -48,13 +48,48 @@ export function shellTests(shop: Shop): void {
         );
         await button(menu, 'Local time').click();
         await looksRight(page, 'menu');
-        await link(menu, 'Tokens').click();
+        await link(menu, 'Access').click();
         await menu.waitFor({ state: 'detached' });
         await card(page, 'New token').waitFor();
         assert.equal(parameter(page, 'tz'), 'utc');
       },
       { viewport: NARROW },
     ));
+
+  it('reaches each page for operators through four entries of the menu', () =>
+    visit(shop.base, async (page) => {
+      await page.goto('?tenant=demo');
+      const sections = {
+        Cluster: ['Cluster', 'Rebalance', 'Memory', 'Queries'],
+        Ingest: ['Targets', 'Cardinality', 'Ledger'],
+        Storage: ['Usage', 'Keep rules', 'Drop rules', 'Retention', 'Backups'],
+        Access: ['Tokens', 'Limits'],
+      };
+      for (const [section, titles] of Object.entries(sections)) {
+        const entry = link(page.getByRole('navigation', { name: 'Pages', exact: true }), section);
+        await entry.click();
+        for (const title of titles) {
+          await link(page.getByRole('navigation', { name: `Tabs of ${section}` }), title).click();
+          await page.getByRole('heading', { level: 1, name: title }).waitFor();
+          assert.equal(await entry.getAttribute('aria-current'), 'page');
+        }
+      }
+    }));
+
+  it('shows trouble of the node as a badge, and its text only on the pages for operators', () =>
+    visit(shop.base, async (page) => {
+      await page.route('**/trine/v1/overview', async (route) => {
+        const overview = await (await fetch(route.request().url())).json();
+        await route.fulfill({ json: { ...overview, troubles: ['A receiver refuses samples.'] } });
+      });
+      await page.goto('ui/logs?tenant=demo');
+      await sees(page, '1 problem');
+      assert.equal(await page.getByText('A receiver refuses samples.').count(), 0);
+      await link(page, 'Ingest').click();
+      await sees(page, 'A receiver refuses samples.');
+      await looksRight(page, 'trouble');
+      await page.unrouteAll({ behavior: 'wait' });
+    }));
 
   it('keeps the shortcuts off once the user has switched them off', () =>
     visit(shop.base, async (page) => {

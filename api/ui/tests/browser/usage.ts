@@ -29,7 +29,7 @@ export function usageTests(shop: Shop): void {
         await page.goto(address('ui/logs', { tenant: 'used', q }));
         await sees(rows(page, 'Lines'), 'line 200');
       }
-      await link(page, 'Usage').click();
+      await link(page, 'Storage').click();
       const row = (name: string) => page.getByRole('row', { name });
       await sees(row('"cart"'), /ago$/);
       for (const name of [MARKUP, 'idle_items']) await sees(row(name), 'unread');

@@ -8,14 +8,14 @@ import { useParam } from '../../core/view';
 import { Ago, Card, Notices, Result } from '../../parts/basics';
 import { Choice, Field } from '../../parts/forms';
 import { Table } from '../../parts/table';
-import { UsageFrame } from './frame';
+import { OneTenant } from './one-tenant';
 import { NewRule, PercentField, RULES_EVERY_MS, RuleText, useRemoval } from './rule-parts';
 
 export const DropPage = () => (
-  <UsageFrame>
+  <OneTenant>
     <Rules />
     <NewDropRule />
-  </UsageFrame>
+  </OneTenant>
 );
 
 function Rules() {

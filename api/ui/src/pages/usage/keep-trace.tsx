@@ -8,8 +8,8 @@ import { useView } from '../../core/view';
 import { Notice, Notices } from '../../parts/basics';
 import { Dialog } from '../../parts/dialog';
 import { Field, onFields } from '../../parts/forms';
-import { OneTenant } from './frame';
 import { keptFor } from './keep';
+import { OneTenant } from './one-tenant';
 
 interface Props {
   id: string;

@@ -7,7 +7,7 @@ import { Ago, Badge, Card, Meter, Notices, Result } from '../../parts/basics';
 import { Field } from '../../parts/forms';
 import { Table } from '../../parts/table';
 import { useReadOnlyReason } from '../alerts/notices';
-import { UsageFrame } from './frame';
+import { OneTenant } from './one-tenant';
 import { NewRule, PercentField, RULES_EVERY_MS, RuleText, useRemoval } from './rule-parts';
 
 export const keptFor = (retentionMs: number): string =>
@@ -16,10 +16,10 @@ export const keptFor = (retentionMs: number): string =>
 export function KeepPage() {
   const reason = useReadOnlyReason();
   return (
-    <UsageFrame>
+    <OneTenant>
       <Rules mayChange={!reason} />
       {reason ? <p class="dim">{reason}</p> : <NewKeepRule />}
-    </UsageFrame>
+    </OneTenant>
   );
 }
 

@@ -11,7 +11,7 @@ import { Ago, Badge, Card, Copyable, Result, Stat, Text } from '../../parts/basi
 import { Dialog } from '../../parts/dialog';
 import { Choice, Filter, useFilter } from '../../parts/forms';
 import { type Column, Table } from '../../parts/table';
-import { UsageFrame } from './frame';
+import { OneTenant } from './one-tenant';
 import { Shares } from './shares';
 
 const ROWS_MAX = '2000';
@@ -29,9 +29,9 @@ const COLUMNS: Column<UsageRow>[] = [
 ];
 
 export const UsagePage = () => (
-  <UsageFrame>
+  <OneTenant>
     <Usage />
-  </UsageFrame>
+  </OneTenant>
 );
 
 function Usage() {

@@ -1,23 +1,8 @@
-// The tabs of the pages for usage, keep rules and drop rules, which all need a single tenant.
+// The choice of a single tenant, which usage, keep rules and drop rules need.
 import type { ComponentChildren } from 'preact';
 import { here } from '../../core/address';
 import { useView } from '../../core/view';
-import { Notice, Tabs, Text } from '../../parts/basics';
-
-const PAGES = Object.entries({ 'ui/usage': 'Usage', 'ui/keep': 'Keep rules', 'ui/drop': 'Drop rules' });
-
-export function UsageFrame({ children }: { children: ComponentChildren }) {
-  const { path, link } = useView();
-  return (
-    <>
-      <Tabs
-        label="Usage and rules"
-        tabs={PAGES.map(([to, name]) => ({ name, href: link(to), current: to === path }))}
-      />
-      <OneTenant>{children}</OneTenant>
-    </>
-  );
-}
+import { Notice, Text } from '../../parts/basics';
 
 /** Another tenant gets new children, so that the dry run for one tenant never confirms a rule of another. */
 export function OneTenant({ children }: { children: ComponentChildren }) {
