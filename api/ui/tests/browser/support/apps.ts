@@ -29,7 +29,7 @@ export interface Apps {
   shelf: App;
 }
 
-/** A line of a service's record. Python puts the message of a KeyError in quotes, here as in its telemetry. */
+/** A line of a service's record. Python quotes the message of a KeyError here and in spans, but not in logs. */
 export type Entry = { timeMs: number; traceId: string; route: string } & (
   | { kind: 'request'; path: string; status: number; durationMs: number }
   | { kind: 'exception'; type: string; message: string }
