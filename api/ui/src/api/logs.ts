@@ -3,7 +3,7 @@ import { type Frame, frameOf } from '../core/frame';
 import { type Ask, getData } from '../core/http';
 import type { Labels } from '../core/quote';
 import { addNs, compareNs, nsOfMs, stepMsOf } from '../core/range';
-import { type Line, lineOf } from '../model/line';
+import { type Line, lineOf, withUniqueIds } from '../model/line';
 import { pointsOf, type WireSeries } from './metrics';
 
 interface WireStream {
@@ -41,7 +41,7 @@ export async function queryLines(ask: Ask, { query, limit, forward, startNs, end
   const lines = result.flatMap(({ stream, values }) =>
     values.map(([timeNs, text, more]) => lineOf(timeNs, text, stream, more?.structuredMetadata ?? {}, more?.parsed)),
   );
-  return lines.sort((a, b) => compareNs(a.timeNs, b.timeNs) * (forward ? 1 : -1));
+  return withUniqueIds(lines).sort((a, b) => compareNs(a.timeNs, b.timeNs) * (forward ? 1 : -1));
 }
 
 export async function queryLogMetrics(ask: Ask, query: string, stepMs = stepMsOf(ask.range, POINTS)): Promise<Frame> {

@@ -1,5 +1,6 @@
 // Changes to the text of a LogQL query.
 import { masked, quoted, regexOf } from '../core/quote';
+import { filterOfTerm, SEARCH_BEGIN, SEARCH_END, termOfFilter, termsOf } from './search';
 import { splitSelector, unquoted } from './selector';
 
 /** Selector of all streams. The node gives each stream this label. */
@@ -33,24 +34,42 @@ export function withFilter(
   return `${query.slice(0, end)}, ${matcher}${query.slice(end)}`;
 }
 
-/** Adds a search for a text, whatever its case. */
-export const withSearch = (query: string, text: string): string =>
-  withStage(query, `|~ ${quoted(`(?i)${regexOf(text)}`)}`);
+/** Adds a search that requires each word or quoted phrase, in the line or in one of its fields. */
+export function withSearch(query: string, text: string): string {
+  const filters = termsOf(text).map((term) => `| ${filterOfTerm(term)}`);
+  if (filters.length === 0) return query;
+  const stages = [...filters, SEARCH_END].join(' ');
+  const endsWithSearch = query.includes(SEARCH_BEGIN) && masked(query).endsWith(SEARCH_END);
+  return endsWithSearch ? query.slice(0, -SEARCH_END.length) + stages : withStage(query, `${SEARCH_BEGIN} ${stages}`);
+}
+
+/** Replaces the query's searches by line filters, with which the node can skip most lines unread. */
+export function inTextOnly(query: string): string {
+  const found = filtersIn(query).find(({ term }) => term);
+  return found?.term ? inTextOnly(withStage(found.without, `|~ ${quoted(`(?i)${regexOf(found.term)}`)}`)) : query;
+}
 
 /** Whether the user has typed a text to find. LogQL has a selector, or else begins with a function or is arithmetic. */
 export const isSearch = (input: string): boolean =>
   !/\{|\bvector\s*\(|^(sum|avg|min|max|count|topk|\w*rate|\w+_over_time)\s*((by|without)\s*)?\(|^[\d.\s]+[+*][\d.\s+*]+$/.test(
-    input,
+    masked(input.replaceAll('#', '_')),
   );
 
 export function queryOfInput(input: string): string {
   const text = input.trim();
   if (!text) return ALL_STREAMS;
-  return isSearch(text) ? withSearch(ALL_STREAMS, unquoted(text) ?? text) : text;
+  return isSearch(text) ? withSearch(ALL_STREAMS, text) : text;
+}
+
+interface QueryFilter {
+  text: string;
+  /** The word or phrase, if the filter is part of a search. */
+  term?: string;
+  without: string;
 }
 
 /** Lists the matchers and the simple filters of a query for lines, each with the query that lacks it. */
-export function filtersIn(query: string): { text: string; without: string }[] {
+export function filtersIn(query: string): QueryFilter[] {
   const { before = '', matchers = [], after = '' } = splitSelector(query) ?? {};
   const all = ALL_STREAMS.slice(1, -1);
   const inSelector = matchers
@@ -62,16 +81,18 @@ export function filtersIn(query: string): { text: string; without: string }[] {
       return { text, without: `${before}{${[...needed, ...rest].join(', ')}}${after}` };
     });
   const stages = masked(query).matchAll(/(\|[=~>]|!>|\|\s*\w+\s*(=~?|![=~]))\s*" *"(?=\s*($|\||!>))/g);
-  const inPipeline = [...stages].map(({ index, 0: { length } }) => ({
-    text: query.slice(index, index + length).replace(/^\|\s+/, ''),
-    without: query.slice(0, index).replace(/ $/, '') + query.slice(index + length),
-  }));
+  const inPipeline = [...stages].map(({ index, 0: { length } }) => {
+    const text = query.slice(index, index + length).replace(/^\|\s+/, '');
+    const rest = query.slice(0, index).replace(/ $/, '') + query.slice(index + length);
+    return { text, term: termOfFilter(text), without: rest.replace(` ${SEARCH_BEGIN} ${SEARCH_END}`, '') };
+  });
   return [...inSelector, ...inPipeline];
 }
 
 /** Returns one group that finds the query's searched texts. Users' own regular expressions could stall the page. */
 export function searchIn(query: string): RegExp | undefined {
-  const sources = filtersIn(query).flatMap(({ text }) => {
+  const sources = filtersIn(query).flatMap(({ text, term }) => {
+    if (term) return regexOf(term);
     const value = unquoted(text.slice(2).trim()) ?? '';
     if (text.startsWith('|=')) return regexOf(value) || [];
     const source = value.replace(/^\(\?i\)/, '');

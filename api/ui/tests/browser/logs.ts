@@ -187,6 +187,7 @@ export function logsTests(shop: Shop): void {
           .locator('.text')
           .evaluate((text) => text.clientWidth)) > 300,
       );
+      await button(page, 'Options').click();
       await page.getByLabel('Wrap').uncheck();
       assert.ok(!(await isReadable(row(2501))));
       await page.getByLabel('Wrap').check();

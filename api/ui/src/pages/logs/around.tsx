@@ -1,12 +1,13 @@
 // The lines before and after a line, in its stream and without the query's filters.
 import { useState } from 'preact/hooks';
+import { linesAt } from '../../api/log-pages';
 import { queryLines } from '../../api/logs';
 import { change } from '../../core/address';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { selectorOf } from '../../core/quote';
 import { addNs } from '../../core/range';
-import type { Line } from '../../model/line';
+import { indexOfLine, type Line } from '../../model/line';
 import { Chips, Result } from '../../parts/basics';
 import { Dialog } from '../../parts/dialog';
 import { VirtualList } from '../../parts/virtual';
@@ -16,23 +17,28 @@ import { FullLine } from './text';
 const LINES_EACH_SIDE = 100;
 const REACH_NS = 3600e9;
 
-async function loadAround(ask: Ask, { stream, timeNs }: Line): Promise<Line[]> {
+/** The query may have rewritten the line's text, and then only its time is left to know it by. */
+function placeOf(line: Line, lines: Line[]): number {
+  const index = indexOfLine(lines, line.id);
+  return index >= 0 ? index : lines.findIndex(({ timeNs }) => timeNs === line.timeNs);
+}
+
+async function loadAround(ask: Ask, line: Line): Promise<Line[]> {
+  const { stream, timeNs } = line;
   const request = { query: selectorOf(stream), limit: LINES_EACH_SIDE };
-  const [before, after] = await Promise.all([
+  const [before, tied, after] = await Promise.all([
     queryLines(ask, { ...request, startNs: addNs(timeNs, -REACH_NS), endNs: timeNs }),
-    queryLines(ask, { ...request, startNs: timeNs, endNs: addNs(timeNs, REACH_NS), forward: true }),
+    linesAt(ask, request.query, timeNs),
+    queryLines(ask, { ...request, startNs: addNs(timeNs, 1), endNs: addNs(timeNs, REACH_NS), forward: true }),
   ]);
-  return [...before.reverse(), ...after];
+  const place = before.length + Math.max(0, placeOf(line, tied));
+  const lines = [...before.reverse(), ...tied, ...after];
+  return lines.slice(Math.max(0, place - LINES_EACH_SIDE), place + LINES_EACH_SIDE + 1);
 }
 
 export function LinesAround({ line }: { line: Line }) {
   const loaded = useLoad([line.id], (ask) => loadAround(ask, line), { everyMs: 0 });
-  const [chosenId, setChosenId] = useState<string>();
-  // The query may have rewritten the line's text, and then only its time is left to know it by.
-  const indexIn = (lines: Line[]) => {
-    const index = lines.findIndex(({ id }) => id === (chosenId ?? line.id));
-    return index >= 0 ? index : lines.findIndex(({ timeNs }) => timeNs === line.timeNs);
-  };
+  const [chosen, setChosen] = useState(line);
   return (
     <Dialog title="Context" wide onClose={() => change({ around: '' })}>
       <Chips labels={line.stream} />
@@ -43,10 +49,10 @@ export function LinesAround({ line }: { line: Line }) {
               label="Lines of the stream"
               items={lines}
               row={(other) => <LineRow line={other} />}
-              selected={indexIn(lines)}
-              onSelect={({ id }) => setChosenId(id)}
+              selected={placeOf(chosen, lines)}
+              onSelect={(other) => setChosen(other)}
             />
-            <FullLine line={lines[indexIn(lines)] ?? line} />
+            <FullLine line={lines[placeOf(chosen, lines)] ?? line} />
           </>
         )}
       </Result>

@@ -1,12 +1,15 @@
 // One line in full, with its fields and its links.
+import { useMemo, useRef } from 'preact/hooks';
 import { useLinks } from '../../api/links';
 import { here } from '../../core/address';
 import { preciseTime } from '../../core/format';
 import { msOfNs } from '../../core/range';
 import { useParam, useView } from '../../core/view';
 import { type Line, labelsOf } from '../../model/line';
+import { exceptionOf } from '../../model/line-exception';
 import { originOfLabels, traceIdIn } from '../../model/links';
-import { Notices, Pairs } from '../../parts/basics';
+import { CopyButton, Notices, Pairs } from '../../parts/basics';
+import { Exception } from '../../parts/exception';
 import { FilterLinks } from '../../parts/filters';
 import { RelatedLinks } from '../../parts/related';
 import { SidePanel } from '../../parts/side';
@@ -16,6 +19,9 @@ import { ParserLink } from './fields';
 import { FullLine } from './text';
 import { filterHref } from './values';
 
+/** Such a value gets the full width, below its name. */
+const isLong = (value: string): boolean => value.length > 60 || value.includes('\n');
+
 export function LineDetails({ query, line }: { query: string; line: Line }) {
   const { link, utc } = useView();
   const timeMs = msOfNs(line.timeNs);
@@ -24,6 +30,10 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
   const isAround = useParam('around') === '1';
   const labels = labelsOf(line);
   const traceId = traceIdIn(labels, links.data?.trace_id.log_field, line.text);
+  const exception = useMemo(() => exceptionOf(line), [line]);
+  const pairs = Object.entries(labels).filter(([, value]) => value !== exception?.stack);
+  const text = useRef<HTMLDivElement>(null);
+  const selectText = () => text.current && getSelection()?.selectAllChildren(text.current);
   const filters = (name: string, value: string) => {
     const href = (keep: boolean) => filterHref(query, name, value, keep, Object.hasOwn(line.stream, name));
     return (
@@ -39,7 +49,10 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
       title={preciseTime(timeMs, utc) + line.timeNs.slice(-6)}
       closeHref={here({ line: '', around: '' })}
     >
-      <FullLine line={line} />
+      {exception && <Exception {...exception} />}
+      <div ref={text}>
+        <FullLine line={line} />
+      </div>
       <div class="tools small">
         {traceId && (
           <a class="button primary" href={link(`ui/trace/${traceId}`, { span: labels.span_id })}>
@@ -49,6 +62,7 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
         <a class="button" href={here({ around: '1' })}>
           Context
         </a>
+        {!exception && <CopyButton text={line.text} select={selectText} />}
         {links.data && (
           <RelatedLinks
             links={links.data}
@@ -59,7 +73,10 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
         <ParserLink query={query} lines={[line]} />
       </div>
       <Notices tone="warn" texts={[links.error?.message]} />
-      <Pairs labels={labels} tools={filters} />
+      <div>
+        <Pairs labels={Object.fromEntries(pairs.filter(([, value]) => !isLong(value)))} tools={filters} />
+        <Pairs labels={Object.fromEntries(pairs.filter(([, value]) => isLong(value)))} tools={filters} stacked />
+      </div>
       {isAround && <LinesAround line={line} />}
     </SidePanel>
   );

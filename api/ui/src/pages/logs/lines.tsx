@@ -1,12 +1,10 @@
 // The list of lines, between their fields and the details of the selected one.
 import { useMemo } from 'preact/hooks';
-import { queryLines } from '../../api/logs';
+import { linesAt } from '../../api/log-pages';
 import { change } from '../../core/address';
-import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { addNs } from '../../core/range';
 import { useParam } from '../../core/view';
-import type { Line } from '../../model/line';
+import { indexOfLine, type Line } from '../../model/line';
 import { searchIn } from '../../model/logql';
 import { Empty, Notices } from '../../parts/basics';
 import { VirtualList } from '../../parts/virtual';
@@ -18,21 +16,23 @@ import { LineRow } from './row';
 interface Props {
   query: string;
   lines: Line[];
+  /** The list returns to its top when this changes. */
+  pageKey?: string;
   empty?: string;
   follow?: boolean;
   onScroll?(atEnd: boolean): void;
 }
 
-const SAME_TIME_MAX = 100;
-
 /** Finds the line that the address names. It is loaded by its time if newer lines have pushed it out of the list. */
 function useSelected(query: string, lines: Line[]): { index: number; line?: Line; fault?: string } {
   const id = useParam('line');
-  const index = useMemo(() => (id ? lines.findIndex((line) => line.id === id) : -1), [lines, id]);
-  const startNs = /^(\d{1,19})-/.exec(id)?.[1];
-  const load = (ask: Ask) => queryLines(ask, { query, limit: SAME_TIME_MAX, startNs, endNs: addNs(startNs ?? '0', 1) });
-  const loaded = useLoad([query, id], load, { skip: index >= 0 || !startNs, everyMs: 0 });
-  const line = lines[index] ?? loaded.data?.find((other) => other.id === id);
+  const index = useMemo(() => (id ? indexOfLine(lines, id) : -1), [lines, id]);
+  const timeNs = /^(\d{1,19})-/.exec(id)?.[1] ?? '';
+  const loaded = useLoad([query, id], (ask) => linesAt(ask, query, timeNs), {
+    skip: index >= 0 || !timeNs,
+    everyMs: 0,
+  });
+  const line = lines[index] ?? loaded.data?.[indexOfLine(loaded.data, id)];
   return {
     index,
     line,
@@ -40,7 +40,14 @@ function useSelected(query: string, lines: Line[]): { index: number; line?: Line
   };
 }
 
-export function LineBrowser({ query, lines, empty = 'No line matches in this range.', follow, onScroll }: Props) {
+export function LineBrowser({
+  query,
+  lines,
+  pageKey,
+  empty = 'No line matches in this range.',
+  follow,
+  onScroll,
+}: Props) {
   const selected = useSelected(query, lines);
   const columns = useColumns(lines);
   const search = useMemo(() => searchIn(query), [query]);
@@ -55,6 +62,7 @@ export function LineBrowser({ query, lines, empty = 'No line matches in this ran
             <Empty>{empty}</Empty>
           ) : (
             <VirtualList
+              key={pageKey}
               label="Lines"
               items={lines}
               row={(line) => <LineRow line={line} columns={columns} search={search} />}

@@ -8,7 +8,7 @@ import { counted } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { nsOfMs } from '../../core/range';
 import { useParam, useView } from '../../core/view';
-import { type Line, lineOf } from '../../model/line';
+import { type Line, lineOf, withUniqueIds } from '../../model/line';
 import { Badge, Notices } from '../../parts/basics';
 import { WrapChoice } from './columns';
 import { Downloads } from './download';
@@ -57,7 +57,7 @@ function useTail(query: string): Tail {
     const draw = () => {
       timer ||= window.setTimeout(() => {
         timer = 0;
-        setShown({ ...state, lines: [...kept.values()], connected: open.size === tenants.length });
+        setShown({ ...state, lines: withUniqueIds([...kept.values()]), connected: open.size === tenants.length });
       }, DRAW_MS);
     };
     const add = (name: string, entry: TailEntry) => {
@@ -114,8 +114,10 @@ export function LiveLines({ query }: { query: string }) {
             Follow ({counted(live.receivedCount - held.current.receivedCount, 'new line')})
           </button>
         )}
-        <WrapChoice />
-        <Downloads lines={held.current.lines} />
+        <span class="optional controls">
+          <WrapChoice />
+          <Downloads lines={held.current.lines} forward />
+        </span>
       </div>
       <Notices tone="warn" texts={[live.reason, live.droppedCount > 0 ? dropped : undefined]} />
       <LineBrowser

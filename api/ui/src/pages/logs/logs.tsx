@@ -1,13 +1,12 @@
 // LogQL: lines with their volume and fields, patterns, a live tail, or the graph of a metric query.
-import { queryLines, queryLogMetrics } from '../../api/logs';
+import { useState } from 'preact/hooks';
+import { LIMIT_MAX, SAME_TIME_MAX } from '../../api/log-pages';
+import { queryLogMetrics } from '../../api/logs';
 import { here } from '../../core/address';
-import { nowMs } from '../../core/clock';
-import { counted } from '../../core/format';
+import { count, counted } from '../../core/format';
 import { HttpError } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { msOfNs, resolve, textOf } from '../../core/range';
-import { submit, useParam, useView } from '../../core/view';
-import type { Line } from '../../model/line';
+import { submit, useParam } from '../../core/view';
 import { isLinesQuery, queryOfInput } from '../../model/logql';
 import { unitOfLogql } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
@@ -23,13 +22,13 @@ import { CountedRange, useFixedRange } from './counted';
 import { Downloads } from './download';
 import { LineBrowser } from './lines';
 import { LiveLines } from './live';
+import { PageLinks, type ShownPage, usePage } from './paging';
 import { Patterns } from './patterns';
 import { Search } from './search';
 import { Volume } from './volume';
 
 const LIMIT_DEFAULT = 1000;
-/** A node gives no more lines unless the limit logs.max_entries_limit_per_query is raised. */
-const LIMIT_MAX = 5000;
+const CUT = `The pages have shown ${count(SAME_TIME_MAX)} lines of one nanosecond, and leave out any further ones. Add a filter to see them.`;
 const TABS = [
   ['', 'Logs'],
   ['patterns', 'Patterns'],
@@ -48,9 +47,7 @@ export function LogsPage() {
   // The other tabs ask for one line, because only this request names the place of an error in the query.
   const limit = tab ? 1 : isLimit ? askedLimit : LIMIT_DEFAULT;
   const givesLines = isLinesQuery(query);
-  const lines = useLoad([query, limit, forward], (ask) => queryLines(ask, { query, limit, forward }), {
-    skip: !givesLines,
-  });
+  const lines = usePage(query, limit, forward, !givesLines);
   const graph = useLoad([query], (ask) => queryLogMetrics(ask, query), { skip: givesLines });
   const answer = givesLines ? lines : graph;
   const isRefused = lines.error instanceof HttpError && !lines.error.isPassing;
@@ -68,7 +65,11 @@ export function LogsPage() {
           <AlertOnQuery language="logql" query={query} />
         </QueryInput>
         <Notices tone="bad" texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 5,000.']} />
-        {givesLines && <Search query={query} />}
+        {givesLines && (
+          <Search query={query}>
+            <OptionsButton />
+          </Search>
+        )}
         <Result of={graph} parameter="q">
           {(frame) => (
             <SeriesView frame={frame} subject={{ logql: query }} parameter="series" unit={unitOfLogql(query)} />
@@ -82,13 +83,22 @@ export function LogsPage() {
             label="Form of the answer"
             tabs={TABS.map(([id, name]) => ({ name, href: here({ tab: id, line: '' }), current: id === tab }))}
           />
-          {!tab && lines.data && <LineTools lines={lines.data} isFull={lines.data.length >= limit} forward={forward} />}
-          {!tab && Boolean(lines.data?.length) && <Partners language="logql" query={query} />}
+          {!tab && lines.data && <LineTools query={query} page={lines.data} forward={forward} />}
         </div>
       )}
       {givesLines && (!tab || isRefused) && (
         <Result of={lines} parameter="q">
-          {(found) => <LineBrowser query={query} lines={found} />}
+          {(page) => (
+            <>
+              <Notices tone="warn" texts={[page.isCut ? CUT : undefined]} />
+              <LineBrowser
+                query={query}
+                lines={page.lines}
+                pageKey={JSON.stringify(page.after)}
+                empty={page.after && 'No more lines in this range.'}
+              />
+            </>
+          )}
         </Result>
       )}
       {givesLines && !isRefused && tab === 'patterns' && <Patterns query={query} />}
@@ -97,38 +107,44 @@ export function LogsPage() {
   );
 }
 
-function LineTools({ lines, isFull, forward }: { lines: Line[]; isFull: boolean; forward: boolean }) {
-  const { range } = useView();
-  const lastMs = msOfNs(lines.at(-1)?.timeNs ?? '0');
-  const { startMs, endMs } = resolve(range, nowMs());
-  const rest = forward ? { startMs: lastMs, endMs } : { startMs, endMs: lastMs + 1 };
+/** On a phone, the styles hide the less used controls until this button is pressed. */
+function OptionsButton() {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <button type="button" class="phone log-options" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+      Options
+    </button>
+  );
+}
+
+function LineTools({ query, page, forward }: { query: string; page: ShownPage; forward: boolean }) {
+  const { lines } = page;
   return (
     <>
       <span class="dim">{counted(lines.length, 'line')}</span>
-      {isFull && rest.endMs > rest.startMs && (
-        <a class="button" href={here({ ...textOf(rest), line: '' })}>
-          {forward ? 'Newer logs' : 'Older logs'}
-        </a>
-      )}
-      <Choice
-        parameter="order"
-        label="Order"
-        options={[
-          ['', 'Newest first'],
-          ['oldest', 'Oldest first'],
-        ]}
-      />
-      <Choice
-        parameter="limit"
-        label="Max lines"
-        options={[
-          ['100', 'Up to 100'],
-          ['', 'Up to 1,000'],
-          ['5000', 'Up to 5,000'],
-        ]}
-      />
-      <WrapChoice />
-      <Downloads lines={lines} />
+      <PageLinks page={page} forward={forward} />
+      <span class="optional controls">
+        <Choice
+          parameter="order"
+          label="Order"
+          options={[
+            ['', 'Newest first'],
+            ['oldest', 'Oldest first'],
+          ]}
+        />
+        <Choice
+          parameter="limit"
+          label="Max lines"
+          options={[
+            ['100', 'Up to 100'],
+            ['', 'Up to 1,000'],
+            ['5000', 'Up to 5,000'],
+          ]}
+        />
+        <WrapChoice />
+        <Downloads lines={lines} forward={forward} />
+        {lines.length > 0 && <Partners language="logql" query={query} />}
+      </span>
     </>
   );
 }

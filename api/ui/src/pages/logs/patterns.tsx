@@ -8,6 +8,7 @@ import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { quoted } from '../../core/quote';
 import { stepMsOf } from '../../core/range';
+import { withPlainEnds } from '../../model/line';
 import { selectorIn, withStage } from '../../model/logql';
 import { Card, Result, Text } from '../../parts/basics';
 import { Sparkline } from '../../parts/chart';
@@ -75,7 +76,7 @@ export function Patterns({ query }: { query: string }) {
                 cell: (row) => (
                   <a href={href('|>', row.name)}>
                     <code>
-                      <Text value={row.name} max={500} />
+                      <Text value={withPlainEnds(row.name)} max={500} />
                     </code>
                   </a>
                 ),

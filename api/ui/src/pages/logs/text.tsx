@@ -3,7 +3,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { counted, visible } from '../../core/format';
 import { piecesOf } from '../../model/ansi';
 import { type Json, treeOf } from '../../model/json';
-import type { Line } from '../../model/line';
+import { type Line, withPlainEnds } from '../../model/line';
 import { Text } from '../../parts/basics';
 import { Paged } from '../../parts/table';
 
@@ -16,7 +16,7 @@ export function LineText({ text, search }: { text: string; search?: RegExp }) {
     );
   return (
     <>
-      {piecesOf(text).map(({ text: piece, look }, index) =>
+      {piecesOf(withPlainEnds(text)).map(({ text: piece, look }, index) =>
         look ? (
           <span key={index} class={look}>
             {marked(piece)}

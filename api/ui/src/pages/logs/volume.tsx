@@ -5,14 +5,15 @@ import { count } from '../../core/format';
 import { added, grouped, type Series, total } from '../../core/frame';
 import type { Ask } from '../../core/http';
 import { stepMsOf } from '../../core/range';
-import { LEVELS, type Level, levelOf } from '../../model/line';
+import { LEVELS, type Level, levelNameOf, levelOf } from '../../model/line';
 import { volumeQuery } from '../../model/logql';
-import { Result } from '../../parts/basics';
+import { Result, Text } from '../../parts/basics';
 import { Chart, Swatch } from '../../parts/chart';
 import { useCounts } from './counted';
 import { filterHref } from './values';
 
 const BARS = 120;
+const LEGEND_MAX = 12;
 const COLORS: Record<Level, string> = {
   critical: '#b23bb8',
   error: RED,
@@ -30,22 +31,13 @@ async function loadVolume(ask: Ask, query: string) {
     queryLogMetrics(ask, volumeQuery(query, stepMs), stepMs),
     countLines(ask, (rangeMs) => volumeQuery(query, rangeMs)),
   ]);
-  const byLevel = grouped(frame.series, ({ labels }) => levelOf(labels));
-  const series = LEVELS.flatMap((level) => {
-    const group = byLevel.get(level);
-    return group
-      ? [
-          {
-            name: level,
-            labels: group[0]?.labels ?? {},
-            values: added(group, frame.timesMs.length),
-            lines: total(counts.filter(({ labels }) => levelOf(labels) === level).map(({ lines }) => lines)),
-            color: COLORS[level],
-          },
-        ]
-      : [];
+  const series = [...grouped(frame.series, ({ labels }) => levelNameOf(labels))].map(([name, group]) => {
+    const labels = group[0]?.labels ?? {};
+    const lines = total(counts.filter((counted) => levelNameOf(counted.labels) === name).map(({ lines }) => lines));
+    return { name, labels, values: added(group, frame.timesMs.length), lines, color: COLORS[levelOf(labels)] };
   });
-  return { ...frame, series };
+  const rank = ({ labels }: Series) => LEVELS.indexOf(levelOf(labels));
+  return { ...frame, series: series.sort((a, b) => rank(a) - rank(b) || b.lines - a.lines) };
 }
 
 export function Volume({ query }: { query: string }) {
@@ -61,12 +53,13 @@ export function Volume({ query }: { query: string }) {
           <>
             <Chart frame={frame} label="Volume" subject={{ logql: query }} shape="bars" height={104} />
             <div class="legend">
-              {frame.series.map((series) => (
+              {frame.series.slice(0, LEGEND_MAX).map((series) => (
                 <a key={series.name} href={hrefOf(series)}>
                   <Swatch color={series.color} />
-                  {series.name} <strong>{count(series.lines)}</strong>
+                  <Text value={series.name} max={30} /> <strong>{count(series.lines)}</strong>
                 </a>
               ))}
+              {frame.series.length > LEGEND_MAX && <span class="dim">The fields list the other levels.</span>}
             </div>
           </>
         )}

@@ -45,6 +45,15 @@ export function pushLines(
   return store(node, tenant, 'loki/api/v1/push', { streams: [{ stream, values }] });
 }
 
+/** Sends lines as Loki's API takes them: each with its time, and perhaps with structured metadata. */
+export function pushStreams(
+  node: Receiver,
+  tenant: string,
+  streams: { stream: Labels; values: [timeNs: string, line: string, metadata?: Labels][] }[],
+): Promise<void> {
+  return store(node, tenant, 'loki/api/v1/push', { streams });
+}
+
 export function pushTrace(
   node: Receiver,
   tenant: string,
