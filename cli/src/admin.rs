@@ -12,7 +12,6 @@ mod demotion;
 mod expiry;
 mod follow;
 mod healing;
-mod help;
 mod jobs;
 mod ledger;
 mod limits;
@@ -45,10 +44,10 @@ use crate::error::Error;
 use crate::stop::Stop;
 
 pub use cluster::StatusFlags;
-pub use help::with_groups;
 pub use limits::LimitsSystem;
 pub use metadata::RecoverMetadataFlags;
 pub(crate) use operations::backfill_details;
+pub use settings::SettingReference;
 pub(crate) use trine_protocol::text::size::short as bytes;
 
 #[derive(Debug, Args)]
@@ -147,8 +146,10 @@ enum AdminCommand {
     RecoverShard(recovery::RecoverShardFlags),
 }
 
-/// Work on files that needs the cluster's own code, which the binary supplies.
+/// Work without a node that needs the cluster's own code, which the binary supplies.
 pub trait Offline {
+    /// All settings and limits of this release. Nodes send only the values, and those of older releases no descriptions.
+    fn settings(&self) -> Vec<SettingReference>;
     /// Reads a file of limits, and prints the keys that it leaves out. One wrong value refuses the whole file.
     fn read_limits(&self, file: &Path, from: Option<LimitsSystem>) -> Result<SettingsRequest, Error>;
     /// Decodes an export of the metadata, and returns its summary.
@@ -177,7 +178,7 @@ pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
             AdminCommand::Demotions(flags) => demotion::run(&client, flags).await,
             AdminCommand::Spread(flags) => spread::run(&client, flags).await,
             AdminCommand::RemoveNode(flags) => cluster::remove_node(&client, flags).await,
-            AdminCommand::Settings(flags) => settings::run(&client, flags).await,
+            AdminCommand::Settings(flags) => settings::run(&client, flags, &offline.settings()).await,
             AdminCommand::Expiry(flags) => expiry::run(&client, flags).await,
             AdminCommand::Limits(flags) => limits::run(&client, flags, offline).await,
             AdminCommand::Token(flags) => access::run(&client, flags).await,

@@ -45,9 +45,9 @@ use crate::client::remote::{Access, Remote};
 use crate::client::tenants::empty_tenant;
 use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms, seconds};
-use crate::out;
 use crate::transfer::Range;
 use crate::transfer::bar::{Bar, Done};
+use crate::{out, share};
 
 const OLD: &str = "Old system";
 const HOUR_MS: i64 = 3_600_000;
@@ -55,8 +55,8 @@ const HOUR_MS: i64 = 3_600_000;
 const RETRY_FOR: Duration = Duration::from_secs(15);
 
 const EXAMPLES: &str = "Examples:
-  trine compare --old-prometheus http://prometheus:9090 --rules ./rules
-  trine compare --old-loki http://loki:3100 --dashboards ./dashboards \\
+  trine compare --from-prometheus http://prometheus:9090 --rules ./rules
+  trine compare --from-loki http://loki:3100 --dashboards ./dashboards \\
     --var namespace=shop --html report.html
 
 The exit status is 1 if answers, the values of variables or the data of selectors differ, a file or an answer cannot be read, or no query finds data.";
@@ -87,8 +87,8 @@ pub struct CompareFlags {
     /// Scrape interval of Grafana's data source.
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = seconds)]
     scrape_interval: f64,
-    /// Share by which numbers may differ.
-    #[arg(long, value_name = "SHARE", default_value = "1e-9", value_parser = share)]
+    /// Share by which numbers may differ, such as 5% [default: one in a billion].
+    #[arg(long, value_name = "PERCENT", default_value = "1e-9", hide_default_value = true, value_parser = tolerance)]
     tolerance: f64,
     /// Label to leave out of both answers. Repeatable.
     #[arg(long = "ignore-label", value_name = "NAME")]
@@ -101,31 +101,40 @@ pub struct CompareFlags {
     html: Option<PathBuf>,
     /// URL of Prometheus, Mimir or Thanos.
     #[arg(long, value_name = "URL", group = "systems", help_heading = OLD)]
-    old_prometheus: Option<String>,
+    #[arg(alias = "old-prometheus")]
+    from_prometheus: Option<String>,
     /// URL of Loki.
     #[arg(long, value_name = "URL", group = "systems", help_heading = OLD)]
-    old_loki: Option<String>,
+    #[arg(alias = "old-loki")]
+    from_loki: Option<String>,
     /// URL of Tempo.
     #[arg(long, value_name = "URL", group = "systems", help_heading = OLD)]
-    old_tempo: Option<String>,
+    #[arg(alias = "old-tempo")]
+    from_tempo: Option<String>,
     /// Tenant in the old system.
     #[arg(long, value_name = "TENANT", help_heading = OLD)]
-    old_tenant: Option<String>,
+    #[arg(alias = "old-tenant")]
+    from_tenant: Option<String>,
     /// Header, as `Name: value`. Repeatable.
     #[arg(long, value_name = "HEADER", help_heading = OLD)]
-    old_header: Vec<String>,
-    /// File with a token, or the password of --old-user.
+    #[arg(alias = "old-header")]
+    from_header: Vec<String>,
+    /// File with a token, or the password of --from-user.
     #[arg(long, value_name = "FILE", help_heading = OLD)]
-    old_token_file: Option<PathBuf>,
+    #[arg(alias = "old-token-file")]
+    from_token_file: Option<PathBuf>,
     /// User for basic authentication.
-    #[arg(long, value_name = "NAME", requires = "old_token_file", help_heading = OLD)]
-    old_user: Option<String>,
+    #[arg(long, value_name = "NAME", requires = "from_token_file", help_heading = OLD)]
+    #[arg(alias = "old-user")]
+    from_user: Option<String>,
     /// PEM file with the certificate authority.
     #[arg(long, value_name = "FILE", help_heading = OLD)]
-    old_ca_file: Option<PathBuf>,
+    #[arg(alias = "old-ca-file")]
+    from_ca_file: Option<PathBuf>,
     /// PEM file with a client certificate and its key.
     #[arg(long, value_name = "FILE", help_heading = OLD)]
-    old_certificate_file: Option<PathBuf>,
+    #[arg(alias = "old-certificate-file")]
+    from_certificate_file: Option<PathBuf>,
     #[command(flatten)]
     node: Connection,
 }
@@ -207,18 +216,19 @@ impl CompareFlags {
 
     fn sides(&self) -> Result<Sides, Error> {
         let access = Access {
-            prefix: "--old",
-            headers: self.old_header.clone(),
-            token_file: self.old_token_file.clone(),
-            user: self.old_user.clone(),
-            tenant: self.old_tenant.clone(),
-            ca_file: self.old_ca_file.clone(),
-            certificate_file: self.old_certificate_file.clone(),
+            prefix: "--from",
+            headers: self.from_header.clone(),
+            token_file: self.from_token_file.clone(),
+            user: self.from_user.clone(),
+            tenant: self.from_tenant.clone(),
+            ca_file: self.from_ca_file.clone(),
+            certificate_file: self.from_certificate_file.clone(),
         };
         let address = &self.node.address;
         let trine = Remote::trine(&address.url, &address.sign_in, self.node.tenant(), RETRY_FOR)?;
         let mut old = Vec::new();
-        for (language, url) in Language::ALL.into_iter().zip([&self.old_prometheus, &self.old_loki, &self.old_tempo]) {
+        for (language, url) in Language::ALL.into_iter().zip([&self.from_prometheus, &self.from_loki, &self.from_tempo])
+        {
             let Some(url) = url else { continue };
             let remote = Remote::old(language.flag(), url, &access, RETRY_FOR)?;
             remote.check_differs_from(&trine)?;
@@ -233,6 +243,8 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.trim_start_matches('$').to_owned(), value.to_owned()))
 }
 
-fn share(text: &str) -> Result<f64, &'static str> {
-    text.parse().ok().filter(|share| (0.0..1.0).contains(share)).ok_or("use a number below 1, such as 0.01 for 1 %")
+/// Reads `5%`, or `0.05` as release 0.3.0 did.
+fn tolerance(text: &str) -> Result<f64, &'static str> {
+    let share = share::parse(text).ok().or_else(|| text.parse().ok());
+    share.filter(|share| (0.0..1.0).contains(share)).ok_or("write a percentage below 100 with its sign, such as 5%")
 }

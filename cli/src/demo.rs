@@ -69,8 +69,8 @@ pub struct DemoFlags {
     /// Chooses the victim and its symptoms.
     #[arg(long, value_name = "N", default_value_t = SEED, requires = "incident")]
     pub(crate) seed: u64,
-    /// Faulty requests, from 1 to 50.
-    #[arg(long, value_name = "PERCENT", default_value = "10", value_parser = share, requires = "incident")]
+    /// Faulty requests, from 1% to 50%.
+    #[arg(long, value_name = "PERCENT", default_value = "10%", value_parser = share, requires = "incident")]
     pub(crate) share: f64,
 }
 

@@ -29,6 +29,7 @@ mod tempo;
 mod traces;
 mod upload;
 
+use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
@@ -113,10 +114,20 @@ pub struct ImportFlags {
     /// Do not pause between requests for the cluster's other clients.
     #[arg(long, conflicts_with = "rate")]
     pub(crate) full_speed: bool,
+    /// In the final counts, join days without data into one row [default: only at a terminal].
+    #[arg(long)]
+    fold_empty_days: bool,
     #[command(flatten)]
     pub(crate) resume: Resume,
     #[command(flatten)]
     pub(crate) from: FromFlags,
+}
+
+impl ImportFlags {
+    /// Scripts expect a row for each day.
+    fn folds_days(&self) -> bool {
+        self.fold_empty_days || stdout().is_terminal()
+    }
 }
 
 pub fn run(flags: &ImportFlags) -> Result<(), Error> {
@@ -164,10 +175,10 @@ fn run_paths(flags: &ImportFlags, range: Range, now_ms: i64) -> Result<(), Error
     let blocks = blocks.filter(|blocks| !blocks.is_empty());
     if files.is_empty() {
         let nothing = || Error::Import("there is nothing to import, because all blocks are skipped".into());
-        return blocks.ok_or_else(nothing)?.run();
+        return blocks.ok_or_else(nothing)?.run(flags);
     }
     let tally = files::run(flags, &files, range, now_ms)?;
-    blocks.map_or(Ok(()), Import::run)?;
+    blocks.map_or(Ok(()), |blocks| blocks.run(flags))?;
     tally.complete(if flags.dry_run {
         "an import would lack the data that is listed as missing"
     } else {

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! admin                        `trine admin` and `trine backup`, one file for each topic
-//! query tail targets rules     questions to a cluster; checks and tests of rules
+//! query tail targets rules     questions to a cluster; alerts, checks and tests of rules
 //! explain                      differences between a time range and its baseline
 //! silence delete               silences of alerts; deletions of data
 //! usage keep drop_rules share  bytes and their readers; rules that keep or drop data; percentages
@@ -13,6 +13,7 @@
 //! inspect                      contents of a block file
 //! grafana free_replicas        set-up of Grafana; a step of the Helm chart
 //! bench demo peers             measurements; the simulated shop; nodes as child processes
+//! tree                         groups in the help, common verbs, and hints for unknown commands
 //! completions man words        shells and manual pages; a shell's quoting
 //! client resolver              requests to a server, with credentials; its addresses
 //! moment out stop error        times in flags; standard output; signals; errors that end a command
@@ -47,6 +48,7 @@ mod stop;
 pub mod tail;
 pub mod targets;
 mod transfer;
+pub mod tree;
 pub mod usage;
 mod words;
 

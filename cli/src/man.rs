@@ -35,6 +35,8 @@ fn write(command: &Command, dir: &Path) -> Result<usize, Error> {
     let mut page = Vec::new();
     man.render(&mut page).map_err(io(format!("make {}", path.display())))?;
     let mut page = String::from_utf8_lossy(&page).replacen("\n.SH NAME", "\n.ad l\n.nh\n.SH NAME", 1);
+    let aliases = Vec::from_iter(command.get_visible_aliases());
+    page.extend((!aliases.is_empty()).then(|| format!(".SH ALIASES\n{}\n", aliases.join(", "))));
     page.push_str(&command.get_after_help().map(|text| notes(&text.to_string())).unwrap_or_default());
     std::fs::write(&path, page).map_err(io(format!("write {}", path.display())))?;
     let below = command.get_subcommands().filter(|below| !below.is_hide_set());

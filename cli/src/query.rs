@@ -6,6 +6,7 @@ mod logs;
 mod nothing;
 mod output;
 pub(crate) mod plot;
+mod present;
 mod span_metrics;
 mod table;
 pub(crate) mod traces;

@@ -1,4 +1,5 @@
 //! `trine rules`: rule files before and after a cluster evaluates them.
+pub mod alerts;
 mod backfill;
 mod backtest;
 pub mod check;

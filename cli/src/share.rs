@@ -7,6 +7,11 @@ pub(crate) fn parse(text: &str) -> Result<f64, &'static str> {
     percent.map(|percent| percent / 100.0).ok_or("write a percentage up to 100 with its sign, such as 1% or 0.5%")
 }
 
+/// Reads a whole number of percent for a flag that has always taken it without the sign, too.
+pub(crate) fn whole_percent(text: &str) -> Result<u32, &'static str> {
+    text.trim().trim_end_matches('%').trim_end().parse().map_err(|_| "write a whole percentage, such as 5% or 200%")
+}
+
 /// Writes a share with up to `decimals` digits after the point.
 pub(crate) fn percent(share: f64, decimals: i32) -> String {
     let scale = 10_f64.powi(decimals);

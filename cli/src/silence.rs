@@ -50,7 +50,6 @@ enum SilenceCommand {
         json: bool,
     },
     /// End silences now.
-    #[command(alias = "delete")]
     Expire {
         /// Ids of the silences.
         #[arg(required = true, value_name = "ID")]

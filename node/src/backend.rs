@@ -8,6 +8,9 @@ mod savings;
 pub(crate) mod usage;
 mod views;
 
+#[cfg(test)]
+pub(crate) use admin::limits::own_bound;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

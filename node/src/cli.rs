@@ -1,15 +1,17 @@
 //! The command line.
 #[cfg(test)]
 mod document;
+#[cfg(test)]
+mod tree_tests;
 
 use std::ffi::OsString;
 
-use clap::builder::StyledStr;
-use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use trine_actors::meta::Setting;
 use trine_cli::NodeAddress;
 use trine_cli::admin::backups::BackupFlags;
-use trine_cli::admin::{AdminFlags, StatusFlags, with_groups};
+use trine_cli::admin::{AdminFlags, StatusFlags};
 use trine_cli::bench::BenchCommand;
 use trine_cli::compare::CompareFlags;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
@@ -25,9 +27,11 @@ use trine_cli::keep::KeepFlags;
 use trine_cli::man::ManFlags;
 use trine_cli::query::QueryFlags;
 use trine_cli::rules::RulesFlags;
+use trine_cli::rules::alerts::AlertsFlags;
 use trine_cli::silence::SilenceFlags;
 use trine_cli::tail::TailFlags;
 use trine_cli::targets::TargetsFlags;
+use trine_cli::tree::{self, Tree};
 use trine_cli::usage::UsageFlags;
 
 use crate::command::check::CheckFlags;
@@ -36,35 +40,19 @@ use crate::config::flags::NodeFlags;
 
 /// Metrics, logs and traces in one replicated binary.
 #[derive(Debug, Parser)]
-#[command(name = "trine", version, after_help = EXAMPLES)]
-#[command(mut_subcommands(|command| if command.get_name() == "admin" { with_groups(command) } else { command }))]
+#[command(name = "trine", version, after_help = EXAMPLES, with_tree())]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 impl Cli {
-    /// Parses a command line. The error for an unknown command names those of that name on lower levels, or else
-    /// those that start Trine.
+    /// Parses a command line by the rules of [`tree`].
     pub(crate) fn read(arguments: &[OsString]) -> Result<Self, clap::Error> {
         check_since(arguments)?;
-        Self::try_parse_from(arguments).map_err(|mut error| {
-            let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
-            let is_first = unknown.is_some_and(|word| arguments.get(1).is_some_and(|first| *first == *word));
-            if error.kind() == ErrorKind::InvalidSubcommand && is_first {
-                let below = full_names(&Self::command(), "trine", &arguments[1].to_string_lossy());
-                let mut tips: Vec<StyledStr> =
-                    below.iter().map(|name| format!("did you mean `{name}`?").into()).collect();
-                if tips.is_empty() {
-                    tips.push("`trine dev` starts a cluster on this machine".into());
-                    tips.push("`trine node` starts one node of a cluster".into());
-                } else {
-                    error.remove(ContextKind::SuggestedSubcommand);
-                }
-                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
-            }
-            error
-        })
+        let settings = Vec::from_iter(Setting::every().map(Setting::name));
+        let mut matches = tree::parse(Self::command(), arguments, &settings)?;
+        Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut Self::command()))
     }
 }
 
@@ -80,15 +68,6 @@ fn check_since(arguments: &[OsString]) -> Result<(), clap::Error> {
     })
 }
 
-/// The commands below `parent` that are called `name`, as a user types them.
-fn full_names(parent: &clap::Command, path: &str, name: &str) -> Vec<String> {
-    let names = |command: &clap::Command| {
-        let path = format!("{path} {}", command.get_name());
-        if command.get_name() == name { vec![path] } else { full_names(command, &path, name) }
-    };
-    parent.get_subcommands().filter(|command| !command.is_hide_set()).flat_map(names).collect()
-}
-
 const EXAMPLES: &str = "Examples:
   trine dev --demo                     # a local cluster with sample data
   trine node --config trine.toml       # one node of a cluster
@@ -100,11 +79,11 @@ const EXAMPLES: &str = "Examples:
 pub(crate) enum Command {
     /// Run one node of a cluster.
     Node(Box<NodeFlags>),
-    /// Collect the logs, metrics and traces of this host, and send them exactly once.
+    /// Collect the logs, metrics and traces of this host. Sends them exactly once.
     Agent(Box<trine_agent::Flags>),
     /// Run three nodes on this machine, to try Trine out.
     Dev(DevFlags),
-    /// Send the metrics, logs and traces of a simulated shop to a cluster.
+    /// Send the telemetry of a simulated shop to a cluster.
     Demo(DemoFlags),
     /// Show nodes, shards, leaders, lag and disk. Short for `trine admin status`.
     Status {
@@ -125,6 +104,8 @@ pub(crate) enum Command {
     Tail(Box<TailFlags>),
     /// List a cluster's scraped and dropped targets.
     Targets(TargetsFlags),
+    /// List the firing and pending alerts.
+    Alerts(AlertsFlags),
     /// Load, list and test recording and alerting rules.
     Rules(RulesFlags),
     /// Silence alerts in the Alertmanagers of a cluster.
@@ -141,17 +122,17 @@ pub(crate) enum Command {
     Inspect(InspectFlags),
     /// Export metrics, logs and traces to files or to a receiver.
     Export(Box<ExportFlags>),
-    /// Import from Prometheus, Mimir, Thanos, Loki or Tempo, or the files of an export.
+    /// Import from Prometheus, Mimir, Thanos, Loki, Tempo or an export.
     Import(Box<ImportFlags>),
     /// Compare an old system with Trine on your dashboards and rules.
     Compare(Box<CompareFlags>),
-    /// Give Grafana data sources, links and dashboards for a running cluster.
+    /// Give Grafana data sources, links and dashboards for a cluster.
     Grafana(Box<GrafanaFlags>),
     /// Check a configuration, rule files, or a running cluster.
     Check(CheckFlags),
     /// Measure a server's throughput, CPU, memory and disk space.
     Bench(BenchCommand),
-    /// Print a shell script that completes commands, flags, tenants, metrics and nodes.
+    /// Print a shell script that completes commands. It also completes flags, tenants, metrics and nodes.
     Completions(CompletionsFlags),
     /// Print the candidates for the last word of a command line. The scripts of `trine completions` call this.
     #[command(hide = true)]
@@ -164,22 +145,13 @@ pub(crate) enum Command {
     },
     /// Write the manual pages of all commands.
     Man(ManFlags),
+    /// Print the release of this program. `trine admin upgrade` shows those of the nodes.
+    Version,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_unknown_command_names_those_that_start_trine() {
-        let error = |words: &[&str]| Cli::read(&words.iter().map(OsString::from).collect::<Vec<_>>()).unwrap_err();
-        let serve = error(&["trine", "serve"]);
-        let text = serve.to_string();
-        assert!(text.contains("`trine dev`") && text.contains("`trine node`") && serve.exit_code() == 2, "{text}");
-        assert!(!error(&["trine", "admin", "serve"]).to_string().contains("trine dev"));
-        let ledger = error(&["trine", "ledger"]).to_string();
-        assert!(ledger.contains("`trine admin ledger`") && !ledger.contains("trine dev"), "{ledger}");
-    }
 
     #[test]
     fn help_says_what_trine_is_and_flags_go_together() {
@@ -203,6 +175,7 @@ mod tests {
         assert!(page("trine.1").unwrap().contains("trine\\-dev(1)"));
         let traceql = page("trine-query-traceql.1").unwrap();
         assert!(traceql.contains(".SH EXAMPLES\n.nf\n\\&  trine query traceql \\(aq{ status"), "{traceql}");
+        assert!(page("trine-silence-expire.1").unwrap().contains(".SH ALIASES\nremove, delete\n"));
         assert!(page("trine-shell-candidates.1").is_err() && page("trine-help.1").is_err());
     }
 

@@ -102,12 +102,13 @@ impl Config {
         let mut figment = Figment::new();
         if let Some(path) = &flags.config {
             // For the reason in the system's words: figment leaves a file out that it cannot find.
-            if let Err(error) = std::fs::read_to_string(path) {
+            let text = std::fs::read_to_string(path).map_err(|error| {
                 let path = path.display();
-                return Err(Error::ConfigSource(format!(
+                Error::ConfigSource(format!(
                     "cannot read the configuration file {path}, which --config or TRINE_CONFIG names: {error}"
-                )));
-            }
+                ))
+            })?;
+            refusal::check_invisible(path, &text)?;
             figment = figment.merge(Toml::file_exact(path));
         }
         Self::load_over(figment, flags)

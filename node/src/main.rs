@@ -89,6 +89,7 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::Explain(flags) => trine_cli::explain::run(&flags)?,
         Command::Tail(flags) => trine_cli::tail::run(&flags)?,
         Command::Targets(flags) => trine_cli::targets::run(&flags)?,
+        Command::Alerts(flags) => trine_cli::rules::alerts::run(&flags)?,
         Command::Rules(flags) => trine_cli::rules::run(&flags)?,
         Command::Inspect(flags) => trine_cli::inspect::run(&flags)?,
         Command::Export(flags) => trine_cli::export::run(&flags)?,
@@ -101,6 +102,7 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::ShellCandidates(flags) => trine_cli::completions::candidates(&flags, Cli::command())?,
         Command::FreeReplicas { stateful_set } => trine_cli::free_replicas::run(&stateful_set)?,
         Command::Man(flags) => trine_cli::man::run(&flags, Cli::command())?,
+        Command::Version => out::print(Cli::command().render_version())?,
     }
     Ok(())
 }

@@ -52,7 +52,8 @@ fn allowed_directory(context: &NodeContext, name: Option<&str>) -> Result<Direct
     context.directory(name)
 }
 
-/// Checks a backup, and makes its directory this cluster's unless it is a dry run. Also returns the bytes of all shards.
+/// Checks a backup, and makes its directory this cluster's unless it is a dry run. Also returns the bytes of all shards,
+/// in blocks and in memory.
 pub(crate) async fn plan_backup(
     context: &NodeContext,
     wish: &BackupWish,
@@ -71,8 +72,10 @@ pub(crate) async fn plan_backup(
     if meta.writers.halted.contains(&to) {
         return Err(BackupError::Halted { directory: to, cluster });
     }
-    let replicas = known.statuses.values().flatten().flat_map(|status| &status.replicas);
-    let bytes: u64 = replicas.filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
+    let leaders = || known.statuses.values().flatten().flat_map(|status| &status.replicas).filter(|held| held.leads);
+    let bytes: u64 = leaders().map(|held| held.blocks_bytes).sum();
+    // Data shrinks on its way from memory into a block, so its size must not refuse a backup for lack of room.
+    let memory_bytes: u64 = leaders().filter(|held| held.head_facts > 0).map(|held| held.head_bytes).sum();
 
     let (looked_at, own, was_used) = (directory.clone(), cluster.clone(), last.is_some());
     let is_new = blocking(move || {
@@ -110,7 +113,7 @@ pub(crate) async fn plan_backup(
         checked
     });
     claimed.await.map_err(|error| error.on_node(&to, &node))?;
-    Ok((TaskKind::Backup { to, every_ms: wish.every_ms, keep_ms: wish.keep_ms }, bytes))
+    Ok((TaskKind::Backup { to, every_ms: wish.every_ms, keep_ms: wish.keep_ms }, bytes + memory_bytes))
 }
 
 /// Has all nodes try the cluster's folder in the object store, and makes it the cluster's. Returns its name.

@@ -11,6 +11,7 @@ mod logs;
 mod setting;
 mod streams;
 mod value;
+mod words;
 
 use std::collections::BTreeMap;
 

@@ -203,6 +203,9 @@ async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags
             .chain(&backups.tier_schedule)
             .try_for_each(|schedule| out::line(list::schedule(schedule)))?;
     }
+    if follow.dry_run && !follow.json {
+        out::note("The size is an estimate. Data that is still in memory takes far less room in a backup.")?;
+    }
     finish(client, operation, follow).await.map(drop)
 }
 

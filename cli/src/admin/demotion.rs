@@ -24,7 +24,7 @@ const DEMOTION_EXAMPLES: &str = "Examples:
 
 #[derive(Debug, Subcommand)]
 enum DemotionCommand {
-    /// List the demoted labels. This is the default.
+    /// List the demoted labels.
     List,
     /// Remove a label from the incoming samples of a metric. Takes effect within seconds.
     #[command(after_help = DEMOTION_EXAMPLES)]
@@ -62,7 +62,7 @@ pub(super) struct DemotionsFlags {
     #[command(subcommand)]
     command: Option<DemotionCommand>,
     /// Print the JSON document of the admin API.
-    #[arg(long)]
+    #[arg(long, global = true)]
     json: bool,
 }
 

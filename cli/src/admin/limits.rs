@@ -15,7 +15,7 @@ use crate::error::Error;
 const VALUE_CHARS_MAX: usize = 40;
 
 const LIMITS_EXAMPLES: &str = "Examples:
-  trine admin limits show --tenant team-a
+  trine admin limits --tenant team-a
   trine admin limits set metrics.ingestion_rate=50000 --tenant team-a
   trine admin limits set logs.max_global_streams_per_user=off
   trine admin limits import overrides.yaml --dry-run";
@@ -28,6 +28,14 @@ enum LimitsCommand {
         #[arg(long)]
         tenant: Option<String>,
         /// Print the JSON document of the admin API.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Print the value of one limit.
+    Get {
+        #[command(flatten)]
+        flags: settings::GetFlags,
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
@@ -77,6 +85,7 @@ pub(super) async fn run(client: &Client, flags: LimitsFlags, offline: &impl Offl
             let limits: AdminLimits = client.get_with("/admin/v1/limits", params).await?;
             out::document(json, &limits, || table(&limits, tenant.as_deref()))
         }
+        LimitsCommand::Get { flags, json } => settings::get(client, &flags, json, &offline.settings()).await,
         LimitsCommand::Set { values, tenant } => {
             if let Some(name) = tenant.as_ref().filter(|name| name.contains('*')) {
                 out::line(format_args!("{name} is the name of one tenant here, because limits know no patterns"))?;
@@ -150,7 +159,7 @@ fn row(AdminLimit { tenant, name, used, .. }: &AdminLimit, value: &str) -> Vec<S
     vec![tenant.clone().unwrap_or_else(|| "(all)".to_owned()), name.clone(), short(value), used]
 }
 
-fn short(value: &str) -> String {
+pub(super) fn short(value: &str) -> String {
     value.char_indices().nth(VALUE_CHARS_MAX).map_or_else(|| value.to_owned(), |(end, _)| format!("{}…", &value[..end]))
 }
 

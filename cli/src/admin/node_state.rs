@@ -10,6 +10,7 @@ use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::{seconds, utc};
+use crate::share;
 
 /// Interval at which a node that may not stop yet is asked about again.
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -65,8 +66,8 @@ pub(super) struct ConfigureNodeFlags {
     /// Zone. It overrides the node's file.
     #[arg(long)]
     zone: Option<String>,
-    /// Share of data, in percent of other nodes' share.
-    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    /// Share of data, in percent of other nodes' share, such as 200%.
+    #[arg(long, value_name = "PERCENT", value_parser = share::whole_percent)]
     weight: Option<u32>,
 }
 
@@ -137,9 +138,4 @@ pub(super) async fn may_stop(client: &Client, flags: MayStopFlags) -> Result<(),
         }
         tokio::time::sleep(ASK_EVERY).await;
     }
-}
-
-/// Reads `200` or `200%`.
-fn percent(text: &str) -> Result<u32, String> {
-    text.trim_end_matches('%').parse().map_err(|_| "expected a percentage, such as 200".to_owned())
 }

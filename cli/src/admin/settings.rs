@@ -1,5 +1,8 @@
 //! `trine admin settings`.
+mod reference;
+
 use std::collections::BTreeMap;
+use std::io::{IsTerminal, stdout};
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
@@ -9,13 +12,19 @@ use trine_protocol::text::columns::{listed, printable};
 use trine_protocol::text::plural::counted;
 use trine_query::promql::parse_duration_ms;
 
+pub use self::reference::SettingReference;
+pub(super) use self::reference::{GetFlags, get};
 use super::super::out;
 use super::{Client, bytes};
 use crate::error::Error;
 use crate::moment::now_ms;
 
+const ROUTE: &str = "/admin/v1/settings";
+
 const SETTINGS_EXAMPLES: &str = "Examples:
   trine admin settings          # with the changes that wait
+  trine admin settings retention --describe
+  trine admin settings get retention.logs --tenant team-a
   trine admin settings set retention.logs=14d --tenant team-a
   trine admin settings set retention.logs=default --tenant team-a
   trine admin settings set retention.metrics=forever replication_factor=5
@@ -23,6 +32,8 @@ const SETTINGS_EXAMPLES: &str = "Examples:
 
 #[derive(Debug, Subcommand)]
 enum SettingsCommand {
+    /// Print the value of one setting or limit.
+    Get(GetFlags),
     /// Change settings on all nodes. A change that deletes data waits for `retention.delay`, one hour by default.
     #[command(after_help = SETTINGS_EXAMPLES)]
     Set {
@@ -45,17 +56,32 @@ enum SettingsCommand {
 pub(super) struct SettingsFlags {
     #[command(subcommand)]
     command: Option<SettingsCommand>,
-    /// Print the JSON document of the admin API.
+    /// List only the settings whose name has this text, such as `retention`.
+    filter: Option<String>,
+    /// Add a column with the meaning of each setting [default: only at a terminal].
     #[arg(long)]
+    describe: bool,
+    /// Print the JSON document of the admin API.
+    #[arg(long, global = true)]
     json: bool,
 }
 
-pub(super) async fn run(client: &Client, SettingsFlags { command, json }: SettingsFlags) -> Result<(), Error> {
+pub(super) async fn run(client: &Client, flags: SettingsFlags, known: &[SettingReference]) -> Result<(), Error> {
+    let SettingsFlags { command, filter, describe, json } = flags;
+    if let (Some(filter), Some(_)) = (&filter, &command) {
+        return Err(Error::Usage(format!("the filter {filter:?} applies only to the list; leave it out")));
+    }
     let changed: AdminSettingsChange = match command {
         None => {
-            let settings: AdminSettings = client.get("/admin/v1/settings").await?;
-            return out::document(json, &settings, || table(&settings, now_ms()));
+            let mut settings: AdminSettings = client.get(ROUTE).await?;
+            if let Some(filter) = &filter {
+                reference::narrow(&mut settings, filter, known)?;
+            }
+            // Scripts read the value as the rest of a line.
+            let known = (describe || stdout().is_terminal()).then_some(known);
+            return out::document(json, &settings, || table(&settings, known, now_ms()));
         }
+        Some(SettingsCommand::Get(flags)) => return get(client, &flags, json, known).await,
         Some(SettingsCommand::Set { values, tenant }) => {
             let request = SettingsRequest { tenant, settings: pairs(&values)?, ..SettingsRequest::default() };
             patched(client, &request).await?
@@ -147,7 +173,7 @@ pub(super) fn warn(warnings: &[String]) -> Result<(), Error> {
 }
 
 async fn patched(client: &Client, request: &SettingsRequest) -> Result<AdminSettingsChange, Error> {
-    let patch = client.request(Method::PATCH, "/admin/v1/settings");
+    let patch = client.request(Method::PATCH, ROUTE);
     client.call(patch.json(request)).await
 }
 
@@ -212,15 +238,15 @@ fn left(change: &AdminSettingsChange, now_ms: i64) -> String {
     }
 }
 
-/// The settings as a person reads them.
-fn table(settings: &AdminSettings, now_ms: i64) -> String {
+/// The settings as a person reads them, with their meanings if these are given.
+fn table(settings: &AdminSettings, known: Option<&[SettingReference]>, now_ms: i64) -> String {
     let row = |tenant: &str, name: &str, value: &str| vec![tenant.to_owned(), name.to_owned(), value.to_owned()];
     let mut rows = vec![row("TENANT", "SETTING", "VALUE")];
     rows.extend(settings.cluster.iter().map(|(name, value)| row("(all)", name, value)));
     for (tenant, values) in &settings.tenants {
         rows.extend(values.iter().map(|(name, value)| row(tenant, name, value)));
     }
-    let mut text = listed(&rows);
+    let mut text = known.map_or_else(|| listed(&rows), |known| reference::described(&rows[1..], known));
     let waiting = settings.changes.iter().filter(|change| change.state == AdminChangeState::Waiting);
     for (n, change) in waiting.enumerate() {
         let gap = if n == 0 { "\n" } else { "" };
@@ -263,7 +289,7 @@ mod tests {
             changes: vec![change(AdminChangeState::InForce), waiting],
             ..AdminSettings::default()
         };
-        let text = table(&settings, 0);
+        let text = table(&settings, None, 0);
         assert!(text.contains("(all)") && text.matches("change 31").count() == 1, "{text}");
     }
 

@@ -39,7 +39,7 @@ pub(super) struct SpreadFlags {
     #[command(subcommand)]
     command: Option<SpreadCommand>,
     /// Print the JSON document of the admin API.
-    #[arg(long)]
+    #[arg(long, global = true)]
     json: bool,
 }
 

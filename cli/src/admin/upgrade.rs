@@ -31,7 +31,7 @@ pub(super) struct UpgradeFlags {
     #[command(subcommand)]
     command: Option<UpgradeCommand>,
     /// Print the JSON document of the admin API.
-    #[arg(long)]
+    #[arg(long, global = true)]
     json: bool,
 }
 

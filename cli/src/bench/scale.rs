@@ -55,7 +55,7 @@ pub(crate) struct BenchScale {
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) scrapes: u32,
     /// Percentage of pods replaced in five minutes.
-    #[arg(long, value_name = "PERCENT", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100))]
+    #[arg(long, value_name = "PERCENT", default_value = "1%", value_parser = churn)]
     pub(crate) churn: u32,
     /// Age of the newest sample. Blocks that are some hours old are compacted at once.
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = seconds)]
@@ -90,6 +90,13 @@ pub(crate) struct BenchScale {
     /// Print a JSON document.
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+fn churn(text: &str) -> Result<u32, &'static str> {
+    crate::share::whole_percent(text)
+        .ok()
+        .filter(|percent| *percent <= 100)
+        .ok_or("write a whole percentage up to 100%")
 }
 
 pub(super) fn run(flags: &BenchScale) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use serde::{Serialize, Serializer};
 use super::answer::{Answer, Labels, Point};
 use super::difference::{clipped, differing_points};
 use super::question::{Kind, Question};
+use crate::share;
 use crate::transfer::time_text;
 
 /// Values of `--tolerance` that a report proposes. A larger one would let most errors pass.
@@ -142,11 +143,13 @@ impl Cause {
             Self::LateStart { start_ms } => ("--start", time_text(*start_ms)),
             Self::EarlyEnd { end_ms } => ("--end", time_text(end_ms.0)),
             Self::Variable { name, shared: Some(value) } => ("--var", format!("{name}={value}")),
-            Self::Numbers { tolerance: Some(index) } => ("--tolerance", TOLERANCES[*index].to_string()),
+            Self::Numbers { tolerance: Some(index) } => {
+                ("--tolerance", share::percent(TOLERANCES[*index], 4).replace(' ', ""))
+            }
             _ => return None,
         };
         // Users paste the flag into a shell, and the value may be stored data.
-        let is_plain = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:=/".contains(c));
+        let is_plain = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:=/%".contains(c));
         Some(if is_plain { format!("{flag} {value}") } else { format!("{flag} '{}'", value.replace('\'', r"'\''")) })
     }
 }
@@ -215,7 +218,7 @@ mod tests {
     #[test]
     fn points_show_their_cause_and_its_flag() {
         for (trine, kind, flag) in [
-            ("1 1 0.97 1 1", "numbers", Some("--tolerance 0.05")),
+            ("1 1 0.97 1 1", "numbers", Some("--tolerance 5%")),
             ("1 1 NaN 1 1", "numbers", None),
             ("- 0.5 1 1 1", "late_start", Some("--start 1970-01-01T00:00:02Z")),
             ("1 1 1 - -", "early_end", Some("--end 1970-01-01T00:00:02Z")),

@@ -38,7 +38,7 @@ impl Language {
     }
 
     pub(super) fn flag(self) -> &'static str {
-        ["--old-prometheus", "--old-loki", "--old-tempo"][self as usize]
+        ["--from-prometheus", "--from-loki", "--from-tempo"][self as usize]
     }
 
     /// Start of the paths of its API.

@@ -90,7 +90,7 @@ impl Import {
         self.plan.blocks.is_empty() && self.position.state.is_null()
     }
 
-    pub(super) fn run(self) -> Result<(), Error> {
+    pub(super) fn run(self, flags: &ImportFlags) -> Result<(), Error> {
         let Self { store, choice, plan, position, target } = self;
         let range = position.range;
         let intake = |pass| Intake::of_system(pass, store.noun(), Signal::Metrics, position);
@@ -115,7 +115,7 @@ impl Import {
         if proof.is_counted() || complete.is_err() {
             checkpoint.remove()?;
         }
-        out::print(proof.text())?;
+        out::print(proof.text(flags.folds_days()))?;
         complete.and_then(|()| proof.check())
     }
 }

@@ -99,7 +99,7 @@ fn import<S: Source>(flags: &ImportFlags, task: Task, now_ms: i64) -> Result<(),
     if proof.is_counted() || complete.is_err() {
         checkpoint.remove()?;
     }
-    out::print(proof.text())?;
+    out::print(proof.text(flags.folds_days()))?;
     complete.and_then(|()| proof.check())?;
     if tally.days.is_empty() {
         let (name, noun) = (S::NAME, S::SIGNAL.noun());

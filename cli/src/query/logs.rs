@@ -6,7 +6,7 @@ use trine_query::{dotted, logql};
 
 use super::lines::{self, Line};
 use super::output::{Output, QueryFormat};
-use super::{default_step_s, nothing};
+use super::{Reply, default_step_s, nothing, present};
 use crate::client::connection::Connection;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms, seconds};
@@ -17,6 +17,7 @@ const LOGQL_EXAMPLES: &str = r#"Examples:
   trine query logql '{app="shop"} |= "timeout"'
   trine query logql '{app="shop"}' --since 1d --format plot  # volume by level
   trine query logql 'sum by (pod) (rate({app="shop"}[5m]))'
+  trine query logql 'sum(count_over_time({app="shop"}[1h]))' --time now
 
 A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard error."#;
 
@@ -27,6 +28,9 @@ pub(crate) struct LogqlFlags {
     pub(crate) query: String,
     #[command(flatten)]
     pub(crate) node: Connection,
+    /// Evaluate a metric query at this one time, such as `now`, instead of over a range.
+    #[arg(long, allow_hyphen_values = true, conflicts_with_all = ["start", "end", "step"])]
+    pub(crate) time: Option<Moment>,
     /// Start of the range.
     #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
@@ -53,6 +57,14 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
     let parsed = logql::parse(&flags.query).map_err(|error| dotted::of_query(error, &flags.query));
     let is_log = matches!(parsed.map_err(|error| Error::Query(error.to_string()))?, Expr::Log(_));
     let now_ms = now_ms();
+    if let Some(time) = flags.time {
+        if is_log {
+            let advice =
+                "--time needs a metric query, such as count_over_time({app=\"shop\"}[1h]); use --end for log lines";
+            return Err(Error::Usage(advice.into()));
+        }
+        return show_instant(flags, time.resolve(now_ms)).await;
+    }
     // The end is not a part of the range, and `now` must include this millisecond.
     let (start_ms, end_ms) = (flags.start.resolve(now_ms), flags.end.map_or(now_ms + 1, |end| end.resolve(now_ms)));
     if end_ms < start_ms {
@@ -66,14 +78,20 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
         false => flags.query.clone(),
     };
     let form = [
-        ("query", query),
+        ("query", query.clone()),
         ("start", format!("{start_ms}000000")),
         ("end", format!("{end_ms}000000")),
         ("step", step_s.to_string()),
         ("limit", flags.limit.to_string()),
         ("direction", if flags.oldest { "forward" } else { "backward" }.to_owned()),
     ];
-    let reply = flags.node.ask("/loki/api/v1/query_range", &form, flags.strict).await?;
+    let mut reply = flags.node.ask("/loki/api/v1/query_range", &form, flags.strict).await?;
+    if (!is_log || is_volume) && end_ms <= now_ms + 1 && present::has_future(&reply.json["data"], now_ms) {
+        let end_ms = end_ms.min(now_ms);
+        let last = instant(flags, query, end_ms).await?;
+        present::end_with(&mut reply.json["data"], &last.json["data"], end_ms);
+        reply.partial = reply.partial.or(last.partial);
+    }
     reply.tell()?;
     if reply.is_empty() {
         out::note(nothing::in_range(&flags.node, &flags.query, "lines", |tenant| tenant.lines).await)?;
@@ -91,4 +109,18 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
         out::note(format_args!("there may be more than {}; raise --limit", counted(flags.limit, "line[s]")))?;
     }
     Ok(())
+}
+
+async fn instant(flags: &LogqlFlags, query: String, time_ms: i64) -> Result<Reply, Error> {
+    let form = [("query", query), ("time", format!("{time_ms}000000"))];
+    flags.node.ask("/loki/api/v1/query", &form, flags.strict).await
+}
+
+async fn show_instant(flags: &LogqlFlags, time_ms: i64) -> Result<(), Error> {
+    let reply = instant(flags, flags.query.clone(), time_ms).await?;
+    reply.tell()?;
+    if reply.is_empty() {
+        out::note("no series for this query; check --tenant, --time, and the range in brackets")?;
+    }
+    reply.show(&flags.output, false)
 }

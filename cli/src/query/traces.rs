@@ -11,7 +11,7 @@ use trine_query::traceql::parser::parse;
 
 use super::output::{Output, QueryFormat};
 use super::waterfall::{self, duration};
-use super::{csv, default_step_s, nothing, show, span_metrics};
+use super::{csv, default_step_s, nothing, present, show, span_metrics};
 use crate::client::connection::Connection;
 use crate::client::{Answer, Client};
 use crate::error::Error;
@@ -26,6 +26,7 @@ const WIDTH: u16 = 120;
 const EXAMPLES: &str = r#"Examples:
   trine query traceql '{ status = error }'  # traces with a failed span
   trine query traceql '{ duration > 2s }' --since 15m --waterfall
+  trine query traceql '{}' --format csv --numbers > traces.csv
   trine query traceql '{} | rate() by (resource.service.name)'
   trine query traceql 8f3c0a7be1d94c52a6f07d3e5b19c844  # draw this trace
 
@@ -59,6 +60,9 @@ pub(crate) struct TraceqlFlags {
     /// Number of spans to draw.
     #[arg(long, default_value_t = 200)]
     pub(crate) spans: usize,
+    /// In a list of traces, write each duration as a number of milliseconds. It is 0 below 1 ms.
+    #[arg(long)]
+    pub(crate) numbers: bool,
     #[command(flatten)]
     pub(crate) output: Output,
     /// Fail unless every shard answers.
@@ -91,7 +95,7 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
             let [start, end] = [start_ms, end_ms].map(|ms| format!("{ms}000000"));
             let pairs = [("q", query), ("start", &start), ("end", &end)];
             let request = client.request(Method::GET, "/api/metrics/query").query(&pairs);
-            show_series(flags, &client.send(request).await?, end_ms).await
+            show_series(flags, &client.send(request).await?, end_ms, now_ms).await
         }
         Ok(_) if flags.instant => {
             Err(Error::Usage("--instant needs a metrics query; add `| count_over_time()` to the search".into()))
@@ -99,7 +103,7 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
         Ok(Body::Metrics(_)) => {
             let step_s = flags.step.unwrap_or_else(|| default_step_s(start_ms, end_ms));
             let request = get("/api/metrics/query_range").query(&[("step", step_s)]);
-            show_series(flags, &client.send(request).await?, end_ms).await
+            show_series(flags, &client.send(request).await?, end_ms, now_ms).await
         }
         Ok(_) if flags.output.format() == Some(QueryFormat::Plot) => {
             Err(Error::Usage("--format plot needs a metrics query; add `| rate()` to the search".into()))
@@ -112,8 +116,11 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
     }
 }
 
-async fn show_series(flags: &TraceqlFlags, answer: &Answer, end_ms: i64) -> Result<(), Error> {
-    let found: Json = answer.json()?;
+async fn show_series(flags: &TraceqlFlags, answer: &Answer, end_ms: i64, now_ms: i64) -> Result<(), Error> {
+    let mut found: Json = answer.json()?;
+    if end_ms <= now_ms {
+        present::end_steps(&mut found, now_ms);
+    }
     if let Some(message) = found["message"].as_str().or(answer.warning.as_deref()) {
         out::note(format_args!("warning: {message}"))?;
     }
@@ -129,12 +136,14 @@ async fn show_traces(client: &Client, flags: &TraceqlFlags, found: &Json) -> Res
     }
     let traces = found["traces"].as_array().map_or(&[][..], Vec::as_slice);
     if flags.output.format() == Some(QueryFormat::Csv) {
-        return out::print(rows(traces).iter().map(|row| csv::row(row, flags.output.raw)).collect::<String>());
+        return out::print(
+            rows(traces, flags.numbers).iter().map(|row| csv::row(row, flags.output.raw)).collect::<String>(),
+        );
     }
     let Some(first) = traces.first() else {
         return out::note(nothing::in_range(&flags.node, &flags.query, "traces", |tenant| tenant.spans).await);
     };
-    out::print(listed(&rows(traces)))?;
+    out::print(listed(&rows(traces, flags.numbers)))?;
     if !flags.waterfall {
         return out::note("to draw a trace, give its id in place of the search");
     }
@@ -176,7 +185,7 @@ async fn draw(client: &Client, flags: &TraceqlFlags, id: &str) -> Result<(), Err
     out::styled(waterfall::draw(id, &answer.protobuf::<TracesData>()?, width.into(), flags.spans))
 }
 
-fn rows(traces: &[Json]) -> Vec<Vec<String>> {
+fn rows(traces: &[Json], has_numbers: bool) -> Vec<Vec<String>> {
     let row = |trace: &Json| {
         let text = |key: &str| trace[key].as_str().unwrap_or_default().to_owned();
         let start_ms = text("startTimeUnixNano").parse::<i64>().unwrap_or(0) / 1_000_000;
@@ -185,17 +194,22 @@ fn rows(traces: &[Json]) -> Vec<Vec<String>> {
             services.filter_map(|(_, counts)| counts[key].as_u64()).sum()
         };
         // The API leaves out a duration below 1 ms.
-        let length = trace["durationMs"].as_u64().map(|ms| duration(ms.saturating_mul(1_000_000)));
+        let length = match trace["durationMs"].as_u64() {
+            ms if has_numbers => ms.unwrap_or(0).to_string(),
+            Some(ms) => duration(ms.saturating_mul(1_000_000)),
+            None => "<1 ms".to_owned(),
+        };
         vec![
             format!("{:0>32}", text("traceID")),
             utc(start_ms, "%FT%T%.3fZ"),
-            length.unwrap_or_else(|| "<1 ms".to_owned()),
+            length,
             total("spanCount").to_string(),
             total("errorCount").to_string(),
             text("rootServiceName"),
             text("rootTraceName"),
         ]
     };
-    let head = ["TRACE ID", "START", "DURATION", "SPANS", "ERRORS", "SERVICE", "NAME"].map(str::to_owned).to_vec();
+    let length = if has_numbers { "DURATION MS" } else { "DURATION" };
+    let head = ["TRACE ID", "START", length, "SPANS", "ERRORS", "SERVICE", "NAME"].map(str::to_owned).to_vec();
     std::iter::once(head).chain(traces.iter().map(row)).collect()
 }

@@ -17,13 +17,7 @@ pub(super) fn run(flags: &Connection, is_json: bool) -> Result<(), Error> {
     let runtime = runtime()?;
     let node = Node::new(flags)?;
     let answer: Value = runtime.block_on(node.ask(node.get("/api/v1/rules")))?;
-    let alerting = runtime.block_on(alerting(&node)).unwrap_or_else(|error| Alerting {
-        problem: Some(format!("the state of the Alertmanagers is unknown: {error}")),
-        ..Alerting::default()
-    });
-    if let Some(problem) = &alerting.problem {
-        out::note(format_args!("warning: {problem}"))?;
-    }
+    let alerting = runtime.block_on(alerting_or_warning(&node))?;
     if is_json {
         return out::line(format_args!("{answer:#}"));
     }
@@ -33,6 +27,18 @@ pub(super) fn run(flags: &Connection, is_json: bool) -> Result<(), Error> {
     let notifications = notifications.filter(|text| alerting.problem.as_deref() != Some(*text));
     let warnings: String = notifications.map(|text| format!("WARNING: {}\n", printable(text))).collect();
     out::print(text(&answer, &alerting.alerts) + &warnings)
+}
+
+/// Asks for the state of the Alertmanagers, and warns if alerts may reach nobody.
+pub(super) async fn alerting_or_warning(node: &Node) -> Result<Alerting, Error> {
+    let alerting = alerting(node).await.unwrap_or_else(|error| Alerting {
+        problem: Some(format!("the state of the Alertmanagers is unknown: {error}")),
+        ..Alerting::default()
+    });
+    if let Some(problem) = &alerting.problem {
+        out::note(format_args!("warning: {problem}"))?;
+    }
+    Ok(alerting)
 }
 
 async fn alerting(node: &Node) -> Result<Alerting, Error> {

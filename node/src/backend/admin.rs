@@ -9,7 +9,7 @@ pub(super) mod expiry;
 mod healing;
 mod jobs;
 mod ledger;
-mod limits;
+pub(super) mod limits;
 mod node_state;
 mod operations;
 mod pools;

@@ -30,7 +30,9 @@ fn item(arg: &Arg) -> String {
     if arg.get_action().takes_values() {
         let possible = arg.get_possible_values();
         add("Values", &listed(possible.iter().filter(|value| !value.is_hide_set()).map(|value| value.get_name())));
-        add("Default", &listed(arg.get_default_values().iter().map(|value| value.display())));
+        if !arg.is_hide_default_value_set() {
+            add("Default", &listed(arg.get_default_values().iter().map(|value| value.display())));
+        }
     }
     add("Default", default);
     if arg.is_required_set() && !arg.is_positional() { item + " Required." } else { item }
@@ -58,6 +60,10 @@ impl Reference {
         self.page.line(format_args!("\n## `{path}`\n"));
         let about = command.get_long_about().or(command.get_about());
         self.page.line(sentence(&about.unwrap_or_else(|| panic!("{path} says nothing of itself")).to_string()));
+        let aliases = listed(command.get_visible_aliases());
+        if !aliases.is_empty() {
+            self.page.line(format_args!("Aliases: {aliases}."));
+        }
         self.add_arguments(command, path);
         let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         for paragraph in after.split_terminator("\n\n") {
@@ -112,9 +118,14 @@ fn the_page_says_what_the_definitions_say() {
     reference.page.line(format_args!(
         "# Command line\n\n\
          `trine COMMAND --help` shows the same texts, from which `.ci/fix` generates this page.\n\n\
+         ## Common verbs\n\n\
+         `add`, `list` and `remove` work for rules, silences, tokens, demotions, keep rules and drop rules. `create` is the same as\n\
+         `add`, and `delete` the same as `remove`. A bare noun lists: `trine silence` is `trine silence list`.\n\
+         `undo` and `cancel` both take back a change or a deletion that still waits.\n\n\
          ## Common flags\n\nCommands that ask a node take these flags or variables:\n\n{}\n\n\
          This `--tenant` and its variable apply to {}.\n\
          `--json` prints JSON instead of text. `--since 1h` is the same as `--start -1h`.\n\
+         A share is a percentage, such as `5%`. The flags for an old system begin with `--from-`, for which `--old-` works, too.\n\
          The exit status is 0 for success, 1 for a failure, and 2 for a wrong command line.",
         common.map(item).collect::<Vec<_>>().join("\n"),
         listed(with_tenant.map(Command::get_name)),

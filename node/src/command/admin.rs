@@ -1,20 +1,39 @@
-//! The parts of `trine admin` that read files with the cluster's own code: limits and metadata.
+//! The parts of `trine admin` that need the cluster's own code: the reference of settings, files of limits, and metadata.
+#[cfg(test)]
+mod document;
+
 use std::fmt::Display;
 use std::path::Path;
 
-use trine_actors::meta::{LimitsSource, SettingsChange, import_limits};
+use trine_actors::meta::{LimitsSource, Setting, SettingsChange, import_limits};
 use trine_actors::reconciler::recover::{Plan, read_plan, recover_metadata};
-use trine_cli::admin::{LimitsSystem, Offline, RecoverMetadataFlags};
+use trine_cli::admin::{LimitsSystem, Offline, RecoverMetadataFlags, SettingReference};
 use trine_cli::{Error, out};
 use trine_protocol::admin::SettingsRequest;
 use trine_protocol::tenant::check_name;
 use trine_query::go::yaml;
 
+use crate::config::Config;
 use crate::error::chain;
 
 pub(crate) struct Files;
 
 impl Offline for Files {
+    fn settings(&self) -> Vec<SettingReference> {
+        // A new cluster takes its retention from the files of its nodes.
+        let retention_ms = Config::default().storage.retention_s * 1000;
+        let reference = |setting: Setting| SettingReference {
+            name: setting.name(),
+            meaning: setting.meaning(),
+            effect: setting.effect(),
+            form: setting.form(),
+            default: setting.text(if Setting::AGES.contains(&setting) { retention_ms } else { setting.first_value() }),
+            per_tenant: setting.is_per_tenant(),
+            is_limit: Setting::limits().any(|limit| limit == setting),
+        };
+        Setting::every().map(reference).collect()
+    }
+
     fn read_limits(&self, file: &Path, from: Option<LimitsSystem>) -> Result<SettingsRequest, Error> {
         let place = |reason: &dyn Display| Error::Admin(format!("{}: {reason}", file.display()));
         let bytes = std::fs::read(file).map_err(|source| Error::Io { what: "read the limits".into(), source })?;

@@ -287,6 +287,29 @@ mod tests {
     }
 
     #[test]
+    fn errors_name_invisible_characters() {
+        for (c, name) in [('\u{a0}', "no-break space (U+00A0)"), ('\u{200b}', "zero-width space (U+200B)")] {
+            for (file, text) in [
+                ("a.toml", "[node]\nname§= \"a\"\n"),
+                ("a.toml", "\u{feff}[node]\r\nname =§\"a\"\r\n"),
+                ("a.toml", "[node]\n\"name§\" = \"a\"\n"),
+                ("a.toml", "[listen]\nhttp = \"127.0.0.1:§9090\"\n"),
+                ("a.yml", "global:§\n  scrape_interval: 15s\n"),
+                ("a.yml", "global:\n  scrape_interval:§15s\n  scrape_timeout: 1s\n"),
+                ("a.yml", "global:\n  scrape_timeout: 1s\n  scrape_interval:§15s\n  evaluation_interval: 1s\n"),
+                ("a.yml", "global:\n§§scrape_interval: 15s\n"),
+                ("a.yml", "global:\n  scrape_interval: 15s§\n"),
+            ] {
+                let why = check_named(file, &text.replace('§', &c.to_string()), true).expect_err(text);
+                assert_eq!(why.matches(name).count(), 1, "{text}: {why}");
+            }
+        }
+        assert_eq!(check_named("a.toml", "# a\u{a0}b\n[node]\nzone = \"a\u{a0}b\"\n", true), Ok(()));
+        let why = check("\u{feff}# a\u{a0}b\nglobl: {}\n", true).unwrap_err();
+        assert!(!why.contains("invisible"), "{why}");
+    }
+
+    #[test]
     fn errors_unsupported_jobs_and_missing_files_fail() {
         assert_eq!(check("scrape_configs: [{job_name: a, static_configs: [{targets: [a]}]}]", false), Ok(()));
         let why = check("scrape_config: []\nglobal: {scrape_interval: 5}\n", false).unwrap_err();

@@ -60,7 +60,8 @@ fn render(source: &str) -> Page {
          `trine node` reads its settings from four places: the defaults, a TOML file (`--config FILE` or `TRINE_CONFIG`), the\n\
          environment, and flags. A later place overrides an earlier one. The key `data_dir` of `[node]` is\n\
          `TRINE__NODE__DATA_DIR` in the environment and `--set node.data_dir=…` as a flag. Some keys also have a flag of their\n\
-         own. An unknown key is an error, and the message names it.",
+         own. An unknown key is an error, and the message names it.\n\n\
+         Retention, replicas and the limits of tenants are [settings of the cluster](settings.md), which have their own reference.",
     );
     for Section { name, about, fields } in sections(source) {
         page.line(format_args!("\n## `[{name}]`\n\n{about}\n\n| key | default | flag | meaning |\n|---|---|---|---|"));

@@ -3,6 +3,7 @@ use figment::Figment;
 use figment::providers::{Format, Toml};
 use toml::Table;
 use toml::de::DeTable;
+use trine_query::go::yaml::invisible_in;
 
 use super::Config;
 use crate::config::flags::NodeFlags;
@@ -39,8 +40,13 @@ impl Config {
             }
         }
         problems.sort();
-        let place = |line: Option<usize>| line.map(|line| format!("line {line}: ")).unwrap_or_default();
-        problems.into_iter().map(|(line, message)| place(line) + message.as_str()).collect()
+        let placed = |(line, message): (Option<usize>, String)| {
+            let Some(line) = line else { return message };
+            let hint = invisible_in(text.trim_start_matches('\u{feff}').lines().nth(line - 1).unwrap_or_default());
+            // The message about an unknown key has the hint already.
+            format!("line {line}: {message}{}", if message.contains(&hint) { "" } else { &hint })
+        };
+        problems.into_iter().map(placed).collect()
     }
 }
 

@@ -1,6 +1,8 @@
 //! figment's errors in an operator's words: the key, the value, what is allowed, and where it was read.
+use std::path::Path;
+
 use figment::error::Kind;
-use trine_query::go::yaml::without_value;
+use trine_query::go::yaml::{invisible_in, without_value};
 
 use super::Config;
 use crate::error::Error;
@@ -18,7 +20,8 @@ pub(super) fn refusal(error: &figment::Error) -> Error {
             let parents: Vec<&str> = error.path.iter().map(String::as_str).filter(|p| p != field).collect();
             let field = without_value(field);
             let key = parents.iter().copied().chain([field.as_str()]).collect::<Vec<_>>().join(".");
-            Error::Config { key, reason: format!("{place}: unknown key; {}; {ALL_KEYS}", siblings(&parents)) }
+            let reason = format!("{place}: unknown key{}; {}; {ALL_KEYS}", invisible_in(&field), siblings(&parents));
+            Error::Config { key, reason }
         }
         _ if section.is_empty() => {
             // The further lines quote the file, which may have a secret there.
@@ -35,6 +38,21 @@ pub(super) fn refusal(error: &figment::Error) -> Error {
         }
         other => Error::Config { key: section, reason: format!("{place}: {other}") },
     }
+}
+
+/// Refuses a text that is no TOML because of an invisible character. figment's error would give only the place.
+pub(super) fn check_invisible(path: &Path, text: &str) -> Result<(), Error> {
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let error = text.parse::<toml::Table>().err();
+    let Some(before) = error.and_then(|error| text.get(..error.span()?.start)) else { return Ok(()) };
+    let line = before.matches('\n').count() + 1;
+    let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+    let hint = invisible_in(text.lines().nth(line - 1).unwrap_or_default());
+    if hint.is_empty() {
+        return Ok(());
+    }
+    let path = path.display();
+    Err(Error::ConfigSource(format!("configuration in {path}: TOML parse error at line {line}, column {column}{hint}")))
 }
 
 /// Whether a value is a secret, a URL that may have a password, or stands in place of a whole section.

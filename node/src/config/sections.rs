@@ -286,7 +286,9 @@ impl Default for StorageConfig {
     }
 }
 
-/// Exceptions to `storage.retention_s`, by tenant and by size.
+/// Size limits of this node, and the first retention of single tenants. The max age of data is no key of this file:
+/// `retention.metrics`, `retention.logs` and `retention.traces` are [settings of the cluster](settings.md#retention), which
+/// `trine admin settings set` changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RetentionConfig {

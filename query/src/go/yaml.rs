@@ -1,5 +1,6 @@
 //! YAML as users of Prometheus and Loki write it. A scalar keeps its text where the field is a text, and an error names the
 //! line and, for an unknown word, the likely correction.
+mod invisible;
 mod spelling;
 mod text;
 
@@ -9,6 +10,7 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use invisible::invisible_in;
 pub use text::{decode, first_document};
 
 /// Edits that turn a misspelt word into the one that was probably meant.
@@ -171,6 +173,12 @@ pub fn write<T: Serialize>(value: &T) -> Result<String, Error> {
 }
 
 fn error_of(error: &serde_saphyr::Error, text: &str) -> Error {
+    let mut error = worded(error, text);
+    error.message.push_str(&invisible::invisible_near(text, error.line));
+    error
+}
+
+fn worded(error: &serde_saphyr::Error, text: &str) -> Error {
     let error = error.without_snippet();
     let place = error.location().map_or((0, 0), |at| (at.line(), at.column()));
     // The parser's own text for an error behind an alias would quote the whole name.
@@ -238,15 +246,19 @@ pub fn without_value(name: &str) -> String {
 
 /// Says that a word is unknown, and names the known word that was probably meant, or all if none is near and they are few.
 pub fn unknown<'k>(kind: &str, word: &str, known: impl Iterator<Item = &'k str> + Clone) -> String {
-    let near = known.clone().map(|k| (strsim::osa_distance(word, k), k)).min();
-    match near {
-        Some((edits, k)) if edits <= EDITS_MAX.min(word.chars().count().max(2) / 2) => {
-            format!("unknown {kind} {word:?}, did you mean {k:?}?")
+    match nearest(word, known.clone()) {
+        Some((_, near)) => format!("unknown {kind} {word:?}, did you mean {near:?}?"),
+        None if (1..=LISTED_MAX).contains(&known.clone().count()) => {
+            format!("unknown {kind} {word:?}, expected one of {}", known.collect::<Vec<_>>().join(", "))
         }
-        Some(_) if known.clone().count() > LISTED_MAX => format!("unknown {kind} {word:?}"),
-        Some(_) => format!("unknown {kind} {word:?}, expected one of {}", known.collect::<Vec<_>>().join(", ")),
         None => format!("unknown {kind} {word:?}"),
     }
+}
+
+/// The known word that a misspelt one probably means, with the number of edits between them.
+pub fn nearest<'k>(word: &str, known: impl Iterator<Item = &'k str>) -> Option<(usize, &'k str)> {
+    let near = known.map(|known| (strsim::osa_distance(word, known), known)).min();
+    near.filter(|(edits, _)| *edits <= EDITS_MAX.min(word.chars().count().max(2) / 2))
 }
 
 #[cfg(test)]

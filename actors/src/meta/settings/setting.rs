@@ -301,7 +301,7 @@ impl Setting {
     }
 
     /// The settings of all groups.
-    pub(super) fn every() -> impl Iterator<Item = Self> {
+    pub fn every() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).chain(Self::TIER).chain(Self::FEATURES)
     }
 
@@ -365,14 +365,18 @@ impl Setting {
     }
 
     /// Value of a new cluster whose nodes say nothing about the setting.
-    pub(in crate::meta) fn first_value(self) -> u64 {
+    pub fn first_value(self) -> u64 {
         self.row().2
     }
 
-    pub(super) fn check_tenant(self, is_of_tenant: bool) -> Result<(), SettingError> {
+    /// Whether a tenant may have a value of its own.
+    pub fn is_per_tenant(self) -> bool {
         let is_generator = Self::GENERATOR.contains(&self) && self != Self::GeneratorInterval;
-        let is_limit = Self::limits().any(|limit| limit == self);
-        let is_refused = is_of_tenant && self.row().1 != Form::Age && !is_limit && !is_generator;
+        self.row().1 == Form::Age || is_generator || Self::limits().any(|limit| limit == self)
+    }
+
+    pub(super) fn check_tenant(self, is_of_tenant: bool) -> Result<(), SettingError> {
+        let is_refused = is_of_tenant && !self.is_per_tenant();
         if is_refused { Err(SettingError::NotOfTenants { setting: self }) } else { Ok(()) }
     }
 
@@ -387,6 +391,11 @@ impl Setting {
         };
         let text = || format!("{} is below {}, so {effect}; check the unit", self.text(value), self.text(usual_min));
         (1..usual_min).contains(&value).then(text)
+    }
+
+    /// Values that the setting takes, for a reference.
+    pub fn form(self) -> String {
+        self.expected().replace(", nor ", ", or ")
     }
 
     /// Values that the setting takes, for a refusal.

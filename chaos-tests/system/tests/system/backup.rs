@@ -56,6 +56,8 @@ pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
 async fn back_up(node: &Cluster, dir: &str) -> i64 {
     push(node, "first").await;
     trine(node, &format!("backup create --to {dir} --dry-run"), 0, &["planned"]).await;
+    let plan = document(node, &format!("backup create --to {dir} --dry-run")).await;
+    assert!(plan["bytes"].as_u64() > Some(0), "the line in memory is not counted: {plan}");
     assert_eq!(files(Path::new(dir)), Vec::<PathBuf>::new(), "a dry run has written");
     trine(node, &format!("backup list --from {dir}"), 1, &[dir]).await;
     trine(node, &format!("backup create --to {dir} --every 1h --keep 7d"), 0, &["done", "copied"]).await;

@@ -6,11 +6,13 @@ use crate::error::Error;
 use crate::moment::utc;
 use crate::transfer::Range;
 
+/// A day with its counts in the old system and in Trine.
+type Day = (Range, Result<[u64; 2], Error>);
+
 pub(in crate::import) struct Proof {
     noun: String,
     old_name: String,
-    /// Counts in the old system and in Trine.
-    days: Vec<(Range, Result<[u64; 2], Error>)>,
+    days: Vec<Day>,
     /// Signs that a day lacks data, although its counts agree.
     doubts: Vec<(Range, String)>,
 }
@@ -37,12 +39,19 @@ impl Proof {
         self.days.iter().all(|(_, counts)| counts.is_ok())
     }
 
-    pub(in crate::import) fn text(&self) -> String {
+    /// A row for each day. With `folds`, days in a row without data on both sides share one.
+    pub(in crate::import) fn text(&self, folds: bool) -> String {
         let side = |name: &str| format!("{} in {name}", self.noun).to_uppercase();
         let mut rows = vec![vec!["DAY".to_owned(), side(&self.old_name), side("Trine"), "MISSING".to_owned()]];
         let mut failures = String::new();
-        for (day, counts) in &self.days {
-            let date = utc(day.start_ms, "%Y-%m-%d");
+        let are_empty = |a: &Day, b: &Day| folds && matches!((&a.1, &b.1), (Ok([0, 0]), Ok([0, 0])));
+        for days in self.days.chunk_by(are_empty) {
+            let date_of = |(day, _): &Day| utc(day.start_ms, "%Y-%m-%d");
+            let (date, counts) = match days {
+                [day] => (date_of(day), &day.1),
+                [first, .., last] => (format!("{}..{}", date_of(first), date_of(last)), &first.1),
+                [] => continue,
+            };
             match counts {
                 Ok([old, new]) => {
                     rows.push(vec![date, old.to_string(), new.to_string(), old.saturating_sub(*new).to_string()]);
@@ -80,5 +89,23 @@ impl Proof {
             return Ok(());
         }
         Err(Error::Import("the data is stored, but some days were not counted; run the same command again".into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transfer::DAY_MS;
+
+    #[test]
+    fn only_empty_days_in_a_row_are_folded() {
+        let mut proof = Proof::new("lines", "Loki");
+        for (day, counts) in (0..).zip([[0, 0], [0, 0], [0, 0], [5, 0], [0, 0], [0, 2]]) {
+            proof.add(Range { start_ms: day * DAY_MS, end_ms: (day + 1) * DAY_MS - 1 }, Ok(counts));
+        }
+        let folded = proof.text(true);
+        let days = Vec::from_iter(folded.lines().filter_map(|row| row.split(' ').next()));
+        assert_eq!(days, ["DAY", "1970-01-01..1970-01-03", "1970-01-04", "1970-01-05", "1970-01-06"]);
+        assert_eq!(proof.text(false).lines().count(), 7);
     }
 }

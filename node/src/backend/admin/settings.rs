@@ -17,7 +17,7 @@ use trine_protocol::admin::{
 use trine_store::level::Level;
 use trine_store::model::Signal;
 
-use super::limits::{description, own_bound};
+use super::limits::own_bound;
 use crate::backend::ClusterBackend;
 use crate::error::chain;
 use crate::moment::now_ms;
@@ -49,8 +49,8 @@ impl SettingsAdmin for ClusterBackend {
         let limit = |tenant: Option<&String>, setting: Setting, value: String| AdminLimit {
             tenant: tenant.cloned(),
             name: setting.name().to_owned(),
-            description: description(setting).to_owned(),
-            applies: own_bound(setting, config, self.cluster.query_memory())
+            description: setting.meaning().to_owned(),
+            applies: own_bound(setting, config, self.cluster.query_memory().account().bytes_max())
                 .filter(|_| value == "off")
                 .map(|bound| setting.text(bound)),
             value,

@@ -55,10 +55,17 @@ async fn daily_commands_work_with_one_node() {
     stored_rules_can_be_loaded_again(&shell);
     text_stays_text(&shell);
     spans_are_plotted(&shell).await;
+    lines_are_counted_up_to_now(&shell).await;
+    settings_are_looked_up(&shell);
+    alerts_are_listed(&shell);
     let limits = shell.at_terminal("admin limits show --tenant ops");
     assert!(limits.contains("5000 (node's bound)") && limits.contains("DESCRIPTION"), "{limits}");
     for (status, line, part) in [
         (0, "status", "1 node  1 shard\n"),
+        (0, "version", "trine 0."),
+        (0, "drop", "no drop rules"),
+        (0, "admin token --json", "[]"),
+        (0, "shell-candidates 'trine drop del'", "delete\t"),
         (0, "admin queries", "no query is running"),
         (0, "admin limits show --tenant ops", "\n  logs.max_entries_limit_per_query=5000\n"),
         (0, "import a.om --progress-file progress", "using the tenant ops of TRINE_TENANT"),
@@ -140,5 +147,55 @@ async fn spans_are_plotted(shell: &Shell) {
     let plot = shell.at_terminal(rate);
     assert!(plot.contains("└──") && plot.contains("name=\"=pay\""), "{plot}");
     shell.says(0, "query traceql {} --format csv", ",'=pay\n");
+    shell.says(0, "query traceql {} --format csv", "Z,<1 ms,1,");
+    shell.says(0, "query traceql {} --format csv --numbers", "Z,0,1,");
     shell.says(0, "query traceql {} --waterfall", ": 1 span,");
+    assert_ends_by_now(&shell.run(0, "query traceql '{} | rate()' --step 10m --format csv").0);
+}
+
+#[track_caller]
+fn assert_ends_by_now(csv: &str) {
+    let last_s: f64 = csv.lines().last().and_then(|row| row.split(',').rev().nth(1)?.parse().ok()).expect(csv);
+    assert!(last_s <= now_ns() as f64 / 1e9, "{csv}");
+}
+
+async fn lines_are_counted_up_to_now(shell: &Shell) {
+    let push = json!({"streams": [{"stream": {"app": "new"}, "values": [[now_ns().to_string(), "a line"]]}]});
+    let headers = [("Content-Type", "application/json"), ("X-Scope-OrgID", "ops")];
+    shell.0.http.post("/loki/api/v1/push", &headers, push.to_string().into_bytes()).await.success().unwrap();
+    let count = "query logql 'sum by (app) (count_over_time({app=\"new\"}[1h]))'";
+    assert_eq!(shell.run(0, &format!("{count} --time now")).0, "APP  VALUE\nnew      1\n");
+    shell.says(0, &format!("{count} --time -5m"), "no series");
+    shell.says(2, "query logql '{app=\"new\"}' --time now", "needs a metric query");
+    let range = shell.run(0, &format!("{count} --step 10m --format csv")).0;
+    assert!(range.starts_with("app,timestamp,value\n") && range.ends_with(",1\n"), "{range}");
+    assert_ends_by_now(&range);
+}
+
+fn settings_are_looked_up(shell: &Shell) {
+    let out = |line: &str| shell.run(0, &format!("admin settings {line}")).0;
+    out("set retention.logs=90d --tenant ops");
+    let plain = "TENANT  SETTING         VALUE\n(all)   retention.logs  30d\nops     retention.logs  90d\n";
+    assert_eq!(out("retention.logs"), plain);
+    for described in [out("retention --describe"), shell.at_terminal("admin settings")] {
+        assert!(described.contains("  Max age of log lines"), "{described}");
+    }
+    assert!(!out("").contains("DESCRIPTION"));
+    let lines = ["get retention.logs", "get retention.logs --tenant ops", "get logs.max_line_size"];
+    assert_eq!(lines.map(out), ["30d\n", "90d\n", "off\n"]);
+    shell.says(0, "admin settings get balance.mode --describe", "Form: off, repair, full\n");
+    shell.says(2, "admin settings get retention.lgos", "did you mean \"retention.logs\"?");
+    shell.says(2, "admin settings max_line", "logs.max_line_size");
+}
+
+fn alerts_are_listed(shell: &Shell) {
+    shell.says(0, "alerts", "no firing or pending alerts");
+    shell.write("on.yml", "groups: [{name: g, interval: 1s, rules: [{alert: On, expr: vector(5), labels: {a: b}}]}]");
+    shell.run(0, "rules add on.yml");
+    until_blocking("the alert", PATIENCE, || match shell.run(0, "alerts").0 {
+        out if out.contains("\nOn     firing  ") && out.ends_with(" 5  -      a=\"b\"\n") => Ok(()),
+        out => Err(out),
+    });
+    shell.says(0, "alerts --state pending --json", "\"alerts\": []");
+    shell.run(0, "rules remove on");
 }

@@ -106,7 +106,7 @@ async fn a_free_choice_is_no_difference_and_a_closed_system_is_given_up() {
         ["skipped", "both pages are full"],
         [r#""failed":true"#, "only the old system finds 1000"],
         ["different_on_purpose", "equal values"],
-        ["skipped", "LogQL needs --old-loki"],
+        ["skipped", "LogQL needs --from-loki"],
     ];
     expected.iter().enumerate().for_each(|(index, parts)| assert_has(&found[index].to_string(), parts));
 

@@ -85,8 +85,7 @@ async fn check_alerts(metrics: &Metrics) {
     assert_has(&table, &["this alert can never fire in Trine", "1 equal", "1 different,"]);
 
     // Each flag that a report names must remove its difference.
-    for (tenant, start) in [("off", "Numbers differ --tolerance 0.05"), ("late", "Trine's data begins later --start ")]
-    {
+    for (tenant, start) in [("off", "Numbers differ --tolerance 5%"), ("late", "Trine's data begins later --start ")] {
         let flags = format!("--rules a.yml --tenant {tenant}");
         let found = causes(&metrics.compare(&format!("{flags} --json"), 1).await);
         assert!(found[0].starts_with(start), "{found:?}");
