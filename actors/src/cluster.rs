@@ -14,6 +14,7 @@ mod flush;
 pub(crate) mod founding;
 mod jobs;
 mod keeping;
+mod kubernetes_events;
 mod leave;
 mod listen;
 mod maintenance;
@@ -569,6 +570,7 @@ pub(crate) mod tests {
             stop_grace_ms: 0,
             stateful_set: String::new(),
             ruler: RulerConfig::default(),
+            kubernetes_events: None,
         }
     }
 }

@@ -100,6 +100,8 @@ pub struct ClusterConfig {
     pub stateful_set: String,
     /// Settings of rules that Prometheus' configuration has no place for.
     pub ruler: RulerConfig,
+    /// Source and tenant of Kubernetes events, if the cluster stores them.
+    pub kubernetes_events: Option<EventsConfig>,
     /// Software version shown to peers.
     pub version: String,
 }
@@ -151,6 +153,14 @@ pub struct RulerConfig {
     pub series_bytes_max: usize,
     /// Whether the start timestamps on pages are stored.
     pub keeps_start_timestamps: bool,
+}
+
+/// Settings of the job that stores Kubernetes events as log lines.
+#[derive(Clone, Debug)]
+pub struct EventsConfig {
+    pub tenant: String,
+    /// `None` stands for the service account of this pod.
+    pub kubeconfig_file: Option<PathBuf>,
 }
 
 /// Clock of the ruler.

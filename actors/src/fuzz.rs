@@ -24,7 +24,7 @@ use crate::{backup, balancer, gossip, rpc, scatter};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 18] = [
+pub const TARGETS: [Decoder; 19] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -38,6 +38,7 @@ pub const TARGETS: [Decoder; 18] = [
     ("exposition", trine_collect::exposition::fuzz),
     ("http_answer", trine_collect::http::fuzz),
     ("discovery", trine_collect::discovery::fuzz),
+    ("kubernetes_events", crate::kubernetes_events::fuzz),
     ("backup_catalogue", backup::fuzz::catalogue),
     ("backup_log", backup::fuzz::log),
     ("tier_steps", crate::tier::fuzz_step),
@@ -100,6 +101,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         ],
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
+        "kubernetes_events" => scraping::events(),
         "prometheus_configuration" => {
             [CONFIGURATION, trine_collect::manifests::FUZZ_SEED, "a=b,c notin (d,e),!f"].map(Vec::from).into()
         }

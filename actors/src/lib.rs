@@ -7,7 +7,7 @@
 //! cluster                                  boots the node, serves its peers
 //! tier forward                             move old blocks into a bucket; send samples to other systems
 //! ruler scraper keep backup_jobs           run rules, scrapes, keep rules and backups
-//! deletion                                 removes series, lines and traces on request
+//! deletion kubernetes_events               removes series, lines and traces on request; stores events as log lines
 //! reconciler                               follows the metadata
 //! ingest scatter                           carry writes and queries
 //! balancer retention integrity settings    move replicas; remove and check data; apply live settings
@@ -36,6 +36,7 @@ pub mod ingest;
 pub mod integrity;
 mod jobs;
 mod keep;
+mod kubernetes_events;
 pub mod meta;
 pub mod placement;
 pub mod reconciler;
@@ -52,10 +53,11 @@ pub mod tier;
 
 pub use balancer::majority::{MajorityLoss, Missing};
 pub use cluster::{Cluster, blocks};
-pub use config::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
+pub use config::{ClusterConfig, EventsConfig, NamedSettings, Retention, RulerClock, RulerConfig};
 pub use context::UsageNotes;
 pub use error::wire_text::Refusal;
 pub use error::{Error, PeerError, WriteError};
 #[cfg(debug_assertions)]
 pub use host::virtual_host::VirtualHost;
+pub use kubernetes_events::{EventSink, EventsRefused};
 pub use trine_raft::OwnCertificate;

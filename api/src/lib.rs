@@ -51,5 +51,6 @@ mod ui;
 pub use backend::{Backend, Ingest, ShardPart};
 pub use config::{ApiConfig, HaConfig, OtlpConfig, TranslationStrategy};
 pub use error::{ApiError, Family};
+pub use ingest::own_lines::{OwnLine, store_own_lines};
 pub use metrics::MetricsSource;
 pub use state::{Api, Clock};

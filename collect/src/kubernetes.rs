@@ -1,6 +1,7 @@
 //! Client of the Kubernetes API: copies of objects that a list and a watch keep up to date (ADR 0027).
 //!
-//! Start at `Watch`, or at [`Client`] for single objects. Nothing here knows targets or labels of Prometheus.
+//! Start at `Watch`, at [`Client`] for single objects, or at [`events`] for events as log lines. Nothing here knows
+//! targets or labels of Prometheus.
 mod access;
 mod api;
 mod client;
@@ -8,6 +9,7 @@ pub(crate) mod counters;
 pub(crate) mod decode;
 mod departed;
 mod error;
+pub mod events;
 mod kubeconfig;
 pub(crate) mod object;
 pub mod peers;

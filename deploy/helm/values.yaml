@@ -76,6 +76,13 @@ prometheus:
   # NAMESPACE/NAME of a `Prometheus` object, instead of the three selectors.
   object: ""
 
+# Stores the events of all namespaces as log lines: see docs/operations/kubernetes-events.md.
+kubernetesEvents:
+  # With rbac.create, the pods get the right to list and watch events.
+  enabled: false
+  # Empty: the tenant `default`.
+  tenant: ""
+
 # Secret by which the nodes know each other and encrypt their traffic.
 clusterKey:
   # Without a key of yours, the pods of a new cluster make one. They need rbac.create and an account other than `default`.

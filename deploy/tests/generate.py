@@ -53,6 +53,7 @@ LATER = {
     "grafana.datasources.scrapeInterval",
     "jobs",
     "defaultIds",
+    "kubernetesEvents",
 }
 # Many charts ask users to remove this value when they set minAvailable.
 OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
@@ -82,6 +83,7 @@ FORMS: dict[str, Object] = {
     "prometheus.config": FILE,
     "prometheus.rules": {"type": "object", "propertyNames": text(r"\w[-.\w]*"), "additionalProperties": FILE},
     "prometheus.object": text(f"|{LABEL}/.+"),
+    "kubernetesEvents.tenant": text(r"[-A-Za-z0-9!_.*'()]{0,150}"),
     "service.aliases": items(ALIAS | text(NAME) | {"type": ["string", "object"]}) | {"uniqueItems": True},
     "rbac.secretNamespaces": items(text(LABEL)),
     "rbac.oldClusterRoles": one_of("auto", "keep", "remove"),

@@ -22,7 +22,7 @@ def expect(holds: object, what: str) -> None:
 
 
 def kustomized(name: str) -> list[Object]:
-    """Returns the objects that `.ci/deploy` has rendered: `kubernetes`, or the overlay `monitors` or `agent`."""
+    """Returns the objects that `.ci/deploy` has rendered: `kubernetes`, or the overlay `monitors`, `events` or `agent`."""
     return documents((ROOT / f"target/deploy/{name}.yaml").read_text())
 
 

@@ -88,9 +88,8 @@ class Chart(unittest.TestCase):
     def test_objects_are_valid_from_kubernetes_1_30_on(self) -> None:
         versions = sorted({kubernetes.major_minor(v) for v in kubernetes.all_versions() if int(v.split(".")[1]) >= 30})
         self.assertEqual(versions[0], "1.30")
-        objects = (
-            [o for name in matrix() for o in rendered(name)] + manifests.kustomized("monitors") + manifests.kustomized("agent")
-        )
+        objects = [o for name in matrix() for o in rendered(name)]
+        objects += [o for name in ["monitors", "events", "agent"] for o in manifests.kustomized(name)]
         # Kubernetes has no schema of the operator's kind. The test of the monitor reads its fields.
         for text in {json.dumps(o) for o in objects if o["kind"] != "ServiceMonitor"}:
             for version in versions:
@@ -243,6 +242,33 @@ class Chart(unittest.TestCase):
             (rendered("minimal"), {"trine-agent"}),
         ]:
             self.assertEqual({o["metadata"]["name"] for o in normal(objects) if o["kind"] == "ClusterRole"}, roles)
+
+    def test_one_value_turns_events_on_and_brings_their_right(self) -> None:
+        def events(values: Object) -> tuple[Object | None, list[Object]]:
+            objects = render(values)
+            config = tomllib.loads(named(objects, "ConfigMap", "trine-config")["data"]["trine.toml"])
+            return config.get("kubernetes_events"), [o for o in objects if "-events" in o["metadata"]["name"]]
+
+        on: Object = {"kubernetesEvents": {"enabled": True}}
+        section, rights = events(on)
+        self.assertEqual(section, {"enabled": True, "tenant": ""})
+        [role, binding] = normal(rights)
+        self.assertEqual(role["rules"], [{"apiGroups": [""], "resources": ["events"], "verbs": ["list", "watch"]}])
+        self.assertEqual(events({"kubernetesEvents": {"enabled": True, "tenant": "7"}}), ({"enabled": True, "tenant": "7"}, rights))
+        self.assertEqual(events(on | {"rbac": {"oldClusterRoles": "keep"}}), (section, rights))
+        self.assertEqual(events(on | {"rbac": {"create": False}}), (section, []))
+        self.assertEqual(events({"config": {"kubernetes_events": {"enabled": True}}}), ({"enabled": True}, rights))
+        # An upgrade with --reuse-values lacks the value.
+        self.assertEqual([events({}), events({"kubernetesEvents": None})], [(None, [])] * 2)
+        with self.assertRaisesRegex(Failed, "before 0.4 does not know kubernetesEvents"):
+            render(on | {"image": {"tag": "0.3.0"}})
+
+        plain = manifests.kustomized("events")
+        self.assertEqual(named(plain, "ClusterRole", "trine-events")["rules"], role["rules"])
+        for field in ["roleRef", "subjects"]:
+            self.assertEqual(named(plain, "ClusterRoleBinding", "trine-events")[field], binding[field])
+        [container] = named(plain, "StatefulSet")["spec"]["template"]["spec"]["containers"]
+        self.assertIn({"name": "TRINE__KUBERNETES_EVENTS__ENABLED", "value": "true"}, container["env"])
 
     def test_aliases_lead_to_the_nodes(self) -> None:
         main, loki, gateway = (named(rendered("all"), "Service", name)["spec"] for name in ["store", "loki", "mimir-nginx"])

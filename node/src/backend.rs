@@ -2,6 +2,7 @@
 pub(crate) mod access;
 mod admin;
 mod chains;
+pub(crate) mod kubernetes_events;
 mod limits;
 mod rules;
 mod savings;

@@ -55,6 +55,7 @@ pub(crate) struct Config {
     pub(crate) tls: TlsSection,
     pub(crate) metrics: MetricsConfig,
     pub(crate) prometheus: PrometheusSection,
+    pub(crate) kubernetes_events: KubernetesEventsSection,
     pub(crate) otlp: OtlpSection,
     pub(crate) ha: HaSection,
     pub(crate) telemetry: TelemetryConfig,
@@ -68,7 +69,7 @@ pub(crate) const UDP_LISTENERS: [&str; 4] =
     ["listen.gossip", "listen.syslog_udp", "listen.jaeger_compact", "listen.jaeger_binary"];
 
 /// Keys whose value is text even where it looks like a number: a key of digits, a node named `7`.
-const TEXT_KEYS: [&str; 19] = [
+const TEXT_KEYS: [&str; 20] = [
     "cluster.key",
     "cluster.second_key",
     "cluster.certificate_name",
@@ -81,6 +82,7 @@ const TEXT_KEYS: [&str; 19] = [
     "ha.cluster_label",
     "ha.replica_label",
     "prometheus.tenant",
+    "kubernetes_events.tenant",
     "receiver_tenants.jaeger_grpc",
     "receiver_tenants.jaeger_http",
     "receiver_tenants.jaeger_compact",
@@ -260,6 +262,7 @@ mod tests {
             ("listen.rpc=\"\"", ["`listen.rpc`", "cannot be turned off"]),
             ("listen.loki=0.0.0.0:9090", ["`listen.loki`", "already used by listen.http"]),
             ("object_store.url=s3://abc", ["`object_store.credentials`", "keys, web-identity, container"]),
+            ("kubernetes_events.tenant=a/b", ["`kubernetes_events.tenant`", "a/b"]),
             ("ha.renew_s=30", ["`ha.renew_s`", "30 must be less than ha.failover_s"]),
             ("otlp.translation_strategy=None", ["`otlp.translation_strategy`", "NoTranslation"]),
             ("node.memory_bytes=5", ["`node.memory_bytes`", "5 must be at least 128 MiB"]),
@@ -270,10 +273,7 @@ mod tests {
             ("node.memory_bytes=-1", ["`node.memory_bytes`", "-1 is not a number of bytes"]),
             ("storage.wal_bytes=true", ["`storage.wal_bytes`", "a size like 512MiB"]),
             ("node.colour=red", ["`node.colour` in --set: unknown key", "the keys of [node] are advertise, data_dir"]),
-            (
-                "colour=red",
-                ["`colour` in --set: unknown key", "the sections are access, cluster, compaction, ha, limits"],
-            ),
+            ("colour=red", ["`colour` in --set: unknown key", "the sections are access, cluster, compaction, ha, "]),
             ("storage=red", ["`storage`", "the value is not a section with keys"]),
             ("nod.name=red", ["`nod` in --set: unknown key", "docs/config.md"]),
             ("cluster.shards=many", ["`cluster.shards`", "string \"many\" is not a whole number, 0 or more"]),

@@ -82,6 +82,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     cluster.share_notes(Arc::new(backend::usage::Notes(api.clone())));
     // Before any listener serves: nobody is let in by accident.
     api.set_access(backend::access::at_start(&cluster, &own_tokens));
+    cluster.share_event_sink(Arc::new(backend::kubernetes_events::Sink(api.clone())));
     let (end_trail, ends) = watch::channel(false);
     let mut auditing = tokio::spawn(audit::keep(backend.clone(), &api, config.node.name.clone(), audit_file, &ends));
     let following = tokio::spawn(backend::access::follow(

@@ -16,6 +16,7 @@ use crate::integrity::ledger::NodeLedger;
 use crate::integrity::scrub::Scrubber;
 use crate::jobs::{Board, Job};
 use crate::keep::Copier;
+use crate::kubernetes_events::SharedSink;
 use crate::reconciler;
 use crate::reconciler::salvage::Salvage;
 use crate::retention::size_limits::SizeLimits;
@@ -51,6 +52,7 @@ pub(crate) struct Services {
     pub(super) archiver: Arc<Archiver>,
     pub(super) salvage: Arc<Salvage>,
     pub(super) tier: Arc<Keeper>,
+    pub(super) event_sink: SharedSink,
 }
 
 impl Services {
@@ -110,6 +112,7 @@ impl Services {
             scrubber: Arc::new(Scrubber::new(context.clone())),
             ledger,
             reconciler: Arc::default(),
+            event_sink: Arc::default(),
             expiry: Arc::default(),
             size_limits: Arc::new(SizeLimits::open(config)),
             room,

@@ -128,3 +128,14 @@ pub(super) fn answers() -> Vec<Vec<u8>> {
         .map(String::into_bytes)
         .collect()
 }
+
+const EVENT: &str = r#"{"metadata":{"resourceVersion":"7","creationTimestamp":"2027-01-03T10:00:00Z",
+"managedFields":[{"time":"2027-01-03T10:00:09Z"}]},"involvedObject":{"kind":"Pod","namespace":"n","name":"a b"},
+"reason":"BackOff","type":"Warning","count":2,"message":"a \"b\"\n","source":{"component":"kubelet"},"eventTime":null,
+"lastTimestamp":"2027-01-03T10:00:08Z","series":{"lastObservedTime":"2027-01-03T10:00:08.000001Z"}}"#;
+
+/// A page and a line of a watch with a Kubernetes event, and a position of their job.
+pub(super) fn events() -> Vec<Vec<u8>> {
+    let page = format!(r#"{{"metadata":{{"resourceVersion":"8"}},"items":[{EVENT}]}}"#);
+    vec![page.into_bytes(), format!(r#"{{"type":"ADDED","object":{EVENT}}}"#).into_bytes(), vec![1; 17]]
+}

@@ -25,7 +25,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 
 /// The position in a progress register.
 pub(crate) trait Progress: Copy {
-    /// The second byte of the keys: 1 for `forward`, 2 for `keep`. A number is never reused.
+    /// The second byte of the keys: 1 for `forward`, 2 for `keep`, 3 for `kubernetes_events`. No number is reused.
     const KIND: u8;
 
     /// Returns at least one byte, because an empty value deletes the register.

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::access::Server;
-use super::decode::{self, Event};
+use super::decode::{self, Event, Page};
 use super::error::{OBJECTS_MAX, PAGES_MAX};
 use super::object::Object;
 use super::{Access, Error, Kind, Query};
@@ -87,9 +87,7 @@ impl Api {
             Freshness::Newest => query.list_path(&[("limit", PAGE_OBJECTS)]),
         };
         for _ in 0..PAGES_MAX {
-            let body = self.send(self.request(&path)?, PAGE).await?;
-            let kind = query.kind;
-            let page = tokio::task::spawn_blocking(move || decode::page(kind, &body)).await??;
+            let page = self.page(query.kind, &path, PAGE.answer_bytes_max).await?;
             objects.extend(page.objects);
             if objects.len() > OBJECTS_MAX {
                 break;
@@ -100,6 +98,12 @@ impl Api {
             path = query.list_path(&[("limit", PAGE_OBJECTS), ("continue", &page.next)]);
         }
         Err(Error::LongList)
+    }
+
+    /// Reads one page of a list.
+    pub(super) async fn page(&self, kind: Kind, path: &str, answer_bytes_max: usize) -> Result<Page, Error> {
+        let body = self.send(self.request(path)?, HttpLimits { answer_bytes_max, ..PAGE }).await?;
+        Ok(tokio::task::spawn_blocking(move || decode::page(kind, &body)).await??)
     }
 
     /// Begins to watch for the changes after a version.

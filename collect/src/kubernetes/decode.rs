@@ -44,6 +44,14 @@ pub(crate) struct Status {
     pub(crate) message: String,
     #[serde(deserialize_with = "nullable")]
     pub(super) details: Details,
+    #[serde(deserialize_with = "nullable")]
+    pub(super) metadata: StatusMetadata,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct StatusMetadata {
+    pub(super) r#continue: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -160,6 +168,7 @@ fn bodies(kind: Kind, bytes: &[u8]) -> serde_json::Result<Vec<Body>> {
         Kind::EndpointSlice => carried(bytes, Body::EndpointSlice),
         Kind::Node => carried(bytes, Body::Node),
         Kind::Ingress => carried(bytes, Body::Ingress),
+        Kind::Event => carried(bytes, Body::Event),
         _ if kind.is_custom() => carried(bytes, Body::Custom),
         _ => Ok(Vec::new()),
     }

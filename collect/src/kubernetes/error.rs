@@ -34,7 +34,14 @@ pub enum Error {
     #[error(transparent)]
     Http(#[from] HttpError),
     #[error("the API server answered {code}: {message}")]
-    Refused { code: u16, message: String, reason: Reason, retry_after: Duration },
+    Refused {
+        code: u16,
+        message: String,
+        reason: Reason,
+        retry_after: Duration,
+        /// Token for the rest of a list whose version has expired between two pages; otherwise empty.
+        next: String,
+    },
     #[error("read the answer of the API server")]
     Answer(#[from] serde_json::Error),
     #[error("the watch broke")]
@@ -88,13 +95,14 @@ impl Error {
         matches!(self, Self::Http(HttpError::Answer { source, .. }) if source.is::<LengthLimitError>())
     }
 
-    pub(super) fn from_status(Status { code, message, details }: Status) -> Self {
+    pub(super) fn from_status(Status { code, message, details, metadata }: Status) -> Self {
         let cause = details.causes.iter().map(|cause| cause.reason).find(|reason| *reason != Reason::Other);
         Self::Refused {
             code,
             message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
             reason: cause.unwrap_or_default(),
             retry_after: Duration::from_secs(details.retry_after_seconds.min(RETRY_AFTER_S_MAX)),
+            next: metadata.r#continue,
         }
     }
 

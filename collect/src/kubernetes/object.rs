@@ -35,6 +35,7 @@ pub(crate) enum Body {
     Node(Node),
     Ingress(Ingress),
     Custom(Custom),
+    Event(Box<CoreEvent>),
     /// Only the metadata of this kind is of use.
     Unread,
 }
@@ -219,6 +220,46 @@ objects! {
     }
     struct IngressPath {
         path: String,
+    }
+
+    /// An event in the form of the core group, which also serves those of `events.k8s.io`. Times are RFC 3339.
+    struct CoreEvent {
+        metadata: EventMetadata,
+        involved_object: InvolvedObject,
+        action: String,
+        reason: String,
+        message: String,
+        r#type: String,
+        count: i64,
+        source: EventSource,
+        reporting_component: String,
+        reporting_instance: String,
+        event_time: String,
+        last_timestamp: String,
+        series: EventSeries,
+    }
+    /// The fields of an event that the API server writes.
+    struct EventMetadata {
+        resource_version: String,
+        creation_timestamp: String,
+        managed_fields: Vec<ManagedFields>,
+    }
+    struct ManagedFields {
+        time: String,
+    }
+    struct InvolvedObject {
+        api_version: String,
+        kind: String,
+        namespace: String,
+        name: String,
+        resource_version: String,
+    }
+    struct EventSource {
+        component: String,
+        host: String,
+    }
+    struct EventSeries {
+        last_observed_time: String,
     }
 
     /// An object of the Prometheus operator.

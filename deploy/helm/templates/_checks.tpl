@@ -33,6 +33,9 @@
 {{- if and $prometheus.alertmanagers (include "trine.hasOldImage" .) -}}
   {{- fail "image.tag: Trine 0.2 does not know prometheus.alertmanagers. Use a later image, or `alerting` in prometheus.config." -}}
 {{- end -}}
+{{- if and (include "trine.config" . | fromJson).kubernetes_events (regexMatch `^v?0\.[23]($|[^0-9])` .Values.image.tag) -}}
+  {{- fail "image.tag: Trine before 0.4 does not know kubernetesEvents. Use a later image, or remove the value." -}}
+{{- end -}}
 {{- if and $section.config_file (or $prometheus.config $prometheus.rules) -}}
   {{- fail "config.prometheus.config_file: prometheus.config and prometheus.rules replace this file. Remove the value, and put the file's text into prometheus.config." -}}
 {{- end -}}

@@ -25,6 +25,10 @@
     "certificate_authority_file" "/etc/trine-node/ca.crt"
     "certificate_name" .Values.nodeCertificate.name) -}}
 {{- end -}}
+{{- $events := .Values.kubernetesEvents | default dict -}}
+{{- if $events.enabled -}}
+  {{- $_ := set $config "kubernetes_events" (dict "enabled" true "tenant" ($events.tenant | default "")) -}}
+{{- end -}}
 {{- /* Key by key, because a merge would mix tables and might skip false and 0. */ -}}
 {{- range $name, $keys := .Values.config -}}
   {{- $section := get $config $name | default dict -}}

@@ -37,7 +37,8 @@
 {{/* Takes a list: the context and a ClusterRole's name in chart 0.2.0. Not empty if that role stays for the user's bindings. */}}
 {{- define "trine.live.keepsOldRole" -}}
 {{- $root := first . }}{{ $choice := $root.Values.rbac.oldClusterRoles | default "auto" -}}
-{{- if eq $choice "keep" }}yes{{ else if eq $choice "auto" -}}
+{{- /* Chart 0.2.0 had no role for events. */ -}}
+{{- if hasSuffix "-events" (last .) }}{{ else if eq $choice "keep" }}yes{{ else if eq $choice "auto" -}}
   {{- $owner := dig "metadata" "annotations" dict (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" (last .)) -}}
   {{- if and (eq (get $owner "meta.helm.sh/release-name") $root.Release.Name) (eq (get $owner "meta.helm.sh/release-namespace") $root.Release.Namespace) }}yes{{ end -}}
 {{- end -}}

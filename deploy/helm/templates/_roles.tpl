@@ -1,6 +1,6 @@
 {{/* ClusterRoles. Their names end in the namespace, so that releases with one name can share a Kubernetes cluster. */}}
 
-{{/* Rules of the roles that the release needs, by the name that each had in chart 0.2.0. */}}
+{{/* Rules of the roles that the release needs, by their names without the namespace, as chart 0.2.0 had them. */}}
 {{- define "trine.clusterRoles" -}}
 {{- $name := include "trine.name" . -}}
 {{- if include "trine.prometheus.discovers" . }}
@@ -29,6 +29,12 @@
     resources: [configmaps, secrets]
     verbs: [get]
 {{- end }}
+{{- if include "trine.readsEvents" . }}
+{{ $name }}-events:
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list, watch]
+{{- end }}
 {{- if .Values.agent.enabled }}
 {{ $name }}-agent:
   - apiGroups: [""]
@@ -40,6 +46,11 @@
     verbs: [get]
   {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Not empty if the pods get the right to read events. */}}
+{{- define "trine.readsEvents" -}}
+{{- if and .Values.rbac.create (dig "kubernetes_events" "enabled" false (include "trine.config" . | fromJson)) }}yes{{ end -}}
 {{- end }}
 
 {{/* Takes a list: the context, the suffix of the role, the account, and the namespace of the right. Empty: all namespaces. */}}

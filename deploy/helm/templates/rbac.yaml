@@ -53,6 +53,10 @@ rules:
 ---
 {{ include "trine.binding" (list . "-monitors" $account "") }}
 {{- end }}
+{{- if include "trine.readsEvents" . }}
+---
+{{ include "trine.binding" (list . "-events" $account "") }}
+{{- end }}
 {{- if include "trine.prometheus.readsMonitors" . }}
 {{- range append (.Values.rbac.secretNamespaces | default list) .Release.Namespace | uniq }}
 ---

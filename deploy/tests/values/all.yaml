@@ -42,6 +42,7 @@ networkPolicy: {ingressFrom: [{podSelector: {matchLabels: {app: agent}}}]}
 podDisruptionBudget: {maxUnavailable: 20%}
 serviceAccount: {name: reader, annotations: {e: f}}
 rbac: {monitors: true, secretNamespaces: [shop], oldClusterRoles: keep}
+kubernetesEvents: {enabled: true, tenant: platform}
 agent:
   enabled: true
   tenant: team-a

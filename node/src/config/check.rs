@@ -71,6 +71,7 @@ impl Config {
             ("receiver_tenants.syslog_tcp", syslog_tcp),
             ("receiver_tenants.syslog_udp", syslog_udp),
             ("prometheus.tenant", &self.prometheus.tenant),
+            ("kubernetes_events.tenant", &self.kubernetes_events.tenant),
         ] {
             if let Err(error) = check_name(tenant) {
                 return bad(key, error.to_string());

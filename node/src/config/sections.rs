@@ -528,6 +528,18 @@ impl Default for PrometheusSection {
     }
 }
 
+/// Events of Kubernetes as log lines: see docs/operations/kubernetes-events.md. Give all nodes the same values.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct KubernetesEventsSection {
+    /// Store the events of all namespaces. The account needs `list` and `watch` on `events`.
+    pub(crate) enabled: bool,
+    /// Tenant of the lines. Empty: the tenant `default`.
+    pub(crate) tenant: String,
+    /// Path of a kubeconfig. Empty: the service account of this pod.
+    pub(crate) kubeconfig_file: String,
+}
+
 /// Conversion of OpenTelemetry metrics to series, and exports from browsers. `allowed_origins` has its name from the CORS
 /// settings of an OpenTelemetry collector. The other keys have the names of Prometheus' `otlp` section.
 #[derive(Clone, Debug, Serialize, Deserialize)]

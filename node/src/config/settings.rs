@@ -1,14 +1,15 @@
 //! What the configuration is to the layers below: each takes the settings that it defines.
 use trine_actors::host::budget::Shares;
-use trine_actors::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
+use trine_actors::{ClusterConfig, EventsConfig, NamedSettings, Retention, RulerClock, RulerConfig};
 use trine_api::{ApiConfig, HaConfig, OtlpConfig};
 use trine_collect::live::{LabelSelector, OperatorSource, Selection, Selectors};
 use trine_protocol::audit::AUDIT_SOURCE;
+use trine_protocol::tenant::TENANT_DEFAULT;
 use trine_store::index::Matcher;
 use trine_store::limits::StreamAge;
 use trine_store::shard::CompactionPolicy;
 
-use super::sections::{PrometheusSection, RetentionConfig};
+use super::sections::{KubernetesEventsSection, PrometheusSection, RetentionConfig};
 use super::{CompactionConfig, Config, address};
 use crate::error::{Error, io};
 
@@ -73,6 +74,14 @@ impl Config {
     fn kubeconfig_file(&self) -> Option<std::path::PathBuf> {
         let path = &self.prometheus.kubeconfig_file;
         (!path.is_empty()).then(|| path.into())
+    }
+
+    fn kubernetes_events(&self) -> Option<EventsConfig> {
+        let KubernetesEventsSection { enabled, tenant, kubeconfig_file } = &self.kubernetes_events;
+        enabled.then(|| EventsConfig {
+            tenant: if tenant.is_empty() { TENANT_DEFAULT.to_owned() } else { tenant.clone() },
+            kubeconfig_file: (!kubeconfig_file.is_empty()).then(|| kubeconfig_file.into()),
+        })
     }
 
     fn retention(&self) -> Retention {
@@ -150,6 +159,7 @@ impl Config {
                 series_bytes_max: ApiConfig::default().series_bytes_max,
                 keeps_start_timestamps: self.metrics.start_timestamps,
             },
+            kubernetes_events: self.kubernetes_events(),
             version: trine_actors::host::level::announced(env!("CARGO_PKG_VERSION")),
         })
     }

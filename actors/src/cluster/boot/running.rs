@@ -18,7 +18,9 @@ use crate::jobs::{JobSpec, Jobs};
 use crate::placement::planner::near_sources;
 use crate::reconciler::{Reconciler, end_process, split};
 use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
-use crate::{backup_jobs, balancer, deletion, forward, keep, retention, ruler, scraper, settings, tier};
+use crate::{
+    backup_jobs, balancer, deletion, forward, keep, kubernetes_events, retention, ruler, scraper, settings, tier,
+};
 
 /// Replicas must not keep the context alive, because it holds their handles.
 fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
@@ -122,6 +124,7 @@ fn start_jobs(jobs: &Jobs, context: &Arc<NodeContext>, services: &Arc<Services>,
     jobs.supervise_with(JobSpec::always("span_metrics"), services.clone(), Services::generate);
     ruler::start(jobs, &services.ruler);
     scraper::start(jobs, services.scraper.clone(), &services.ruler.configuration);
+    kubernetes_events::start(jobs, context, &services.event_sink);
     forward::start(jobs, &services.forwarder);
     keep::start(jobs, &services.copier, services.expiry.clone());
     deletion::start(jobs, context, log);

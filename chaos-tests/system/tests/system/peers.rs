@@ -14,6 +14,7 @@ mod grafana_first_contact;
 mod ha_pairs;
 mod kept_reads;
 mod kubernetes;
+mod kubernetes_events;
 mod limits;
 mod log_agents;
 mod log_clients;

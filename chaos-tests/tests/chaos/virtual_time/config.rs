@@ -58,6 +58,7 @@ pub(crate) fn configs(dir: &Path, count: usize, shards_count: u32) -> Vec<Cluste
         stop_grace_ms: 0,
         stateful_set: String::new(),
         ruler: RulerConfig::default(),
+        kubernetes_events: None,
         version: announced("test"),
     };
     (0..count).map(config).collect()

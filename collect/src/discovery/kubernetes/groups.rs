@@ -119,7 +119,7 @@ fn build(object: &Object, view: &mut View<'_>) -> TargetGroup {
         Body::EndpointSlice(body) => endpoints::slice_group(object, body, view),
         Body::Node(body) => node::group(object, body),
         Body::Ingress(body) => ingress::group(object, body, view),
-        Body::Custom(_) | Body::Unread => TargetGroup::default(),
+        Body::Custom(_) | Body::Event(_) | Body::Unread => TargetGroup::default(),
     }
 }
 
