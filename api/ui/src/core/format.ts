@@ -1,8 +1,41 @@
 // Numbers, times and users' text, as the pages show them.
 
-export type Unit = 'number' | 'bytes' | 'seconds' | 'rate' | 'byteRate' | 'share';
+/** A `ratio` is a quotient that may well be above 1, such as CPU seconds per second. It is shown as a plain number. */
+export type Quantity = 'number' | 'bytes' | 'seconds' | 'rate' | 'byteRate' | 'share' | 'ratio' | 'timestamp';
 
-const digits = (value: number): string => String(Number(value.toPrecision(Math.abs(value) >= 1000 ? 4 : 3)));
+/** Each unit with its quantity, and with its size in the unit of that quantity's name. */
+export const UNITS = {
+  number: ['number', 1],
+  seconds: ['seconds', 1],
+  nanoseconds: ['seconds', 1e-9],
+  microseconds: ['seconds', 1e-6],
+  milliseconds: ['seconds', 1e-3],
+  minutes: ['seconds', 60],
+  hours: ['seconds', 3600],
+  days: ['seconds', 86_400],
+  bytes: ['bytes', 1],
+  kibibytes: ['bytes', 2 ** 10],
+  mebibytes: ['bytes', 2 ** 20],
+  gibibytes: ['bytes', 2 ** 30],
+  kilobytes: ['bytes', 1e3],
+  megabytes: ['bytes', 1e6],
+  gigabytes: ['bytes', 1e9],
+  rate: ['rate', 1],
+  perMinute: ['rate', 1 / 60],
+  byteRate: ['byteRate', 1],
+  mebibyteRate: ['byteRate', 2 ** 20],
+  bitRate: ['byteRate', 1 / 8],
+  share: ['share', 1],
+  percent: ['share', 0.01],
+  ratio: ['ratio', 1],
+  timestamp: ['timestamp', 1],
+  timestampMs: ['timestamp', 1e-3],
+} satisfies Record<string, [Quantity, number]>;
+export type Unit = keyof typeof UNITS;
+
+export const isUnit = (text: string): text is Unit => Object.hasOwn(UNITS, text);
+
+export const digits = (value: number): string => String(Number(value.toPrecision(Math.abs(value) >= 1000 ? 4 : 3)));
 
 function scaled(value: number, base: number, suffixes: string[]): string {
   let power = 0;
@@ -28,18 +61,25 @@ export function seconds(value: number): string {
   return `${digits(value / size)} ${name}`;
 }
 
-export function inUnit(value: number, unit: Unit): string {
+/** `utc` applies only to values that are times of day. */
+export function inUnit(value: number, unit: Unit, utc = true): string {
   if (!Number.isFinite(value)) return String(value);
   const plain = () => scaled(value, 1000, ['', 'k', 'M', 'G', 'T', 'P']);
-  const forms: Record<Unit, () => string> = {
+  if (unit === 'perMinute') return `${plain()}/min`;
+  if (unit === 'bitRate') return `${scaled(value, 1000, [' ', ' k', ' M', ' G', ' T'])}bit/s`;
+  const [quantity, size] = UNITS[unit];
+  const base = value * size;
+  const forms: Record<Quantity, () => string> = {
     number: plain,
-    bytes: () => bytes(value),
-    seconds: () => seconds(value),
+    ratio: plain,
+    bytes: () => bytes(base),
+    seconds: () => seconds(base),
     rate: () => `${plain()}/s`,
-    byteRate: () => `${bytes(value)}/s`,
-    share: () => `${digits(value * 100)} %`,
+    byteRate: () => `${bytes(base)}/s`,
+    share: () => `${digits(base * 100)} %`,
+    timestamp: () => dateTime(base * 1000, utc),
   };
-  return forms[unit]();
+  return forms[quantity]();
 }
 
 /** Returns `2026-01-31 12:00:00.000`, in UTC or in the browser's zone. */

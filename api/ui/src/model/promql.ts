@@ -6,7 +6,7 @@ import { type Recipe, type Show, WINDOW_DEFAULT } from './recipe';
 export const TYPES = ['counter', 'gauge', 'histogram', 'summary', 'info'] as const;
 type MetricType = (typeof TYPES)[number];
 
-export type Metadata = Record<string, { type: string; help: string }[]>;
+export type Metadata = Record<string, { type: string; help: string; unit?: string }[]>;
 
 export interface Metric {
   name: string;
@@ -25,7 +25,7 @@ const SHOWS: Record<MetricType, Show> = {
 };
 const POINTS = 120;
 
-const familyOf = (name: string): string => name.replace(/_(bucket|count|sum|total)$/, '');
+export const familyOf = (name: string): string => name.replace(/_(bucket|count|sum|total)$/, '');
 
 /** Many senders have no metadata, and then the names decide. */
 function typeOf(name: string, names: Set<string>, declared?: string): MetricType {

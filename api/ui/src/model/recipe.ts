@@ -19,7 +19,7 @@ export const WINDOW_DEFAULT = '5m';
 
 export const isQuantile = ({ show }: Recipe): boolean => QUANTILES.some((name) => name === show);
 
-function aggregated(operator: string, labels: string[], inner: string): string {
+export function aggregated(operator: string, labels: string[], inner: string): string {
   const names = labels.filter(Boolean).map(labelName);
   return names.length > 0 ? `${operator} by (${names.join(', ')}) (${inner})` : `${operator}(${inner})`;
 }

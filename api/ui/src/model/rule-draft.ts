@@ -1,20 +1,39 @@
 // The fields of the rule form, and the rule that they stand for.
 import type { Original, StoredRule } from '../api/ruler';
 import type { Signal } from '../api/rules';
+import type { Unit } from '../core/format';
 import type { Labels } from '../core/quote';
 import { parseDurationMs } from '../core/range';
-import { type Condition, conditionOf, countOf, expressionOf, isCondition } from './condition';
+import {
+  type Condition,
+  conditionOf,
+  countOf,
+  expressionOf,
+  gapsOf,
+  hasThreshold,
+  isCondition,
+  windowsIn,
+  withUnit,
+} from './condition';
 import { isLinesQuery } from './logql';
+import type { Metadata } from './promql';
+import { gaugeIn } from './scopes';
+import { summaryOf } from './sentence';
+import { readThreshold } from './threshold';
+import { unitOfQuery } from './units';
 
 export type Pair = [name: string, value: string];
 
 export interface Draft extends Condition {
   isAlert: boolean;
   name: string;
+  /** The query as it was typed or given, before a choice of its scope. */
+  typedQuery: string;
   for: string;
   keepFiringFor: string;
   severity: string;
-  summary: string;
+  /** Missing while the summary follows the condition. */
+  summary?: string;
   runbook: string;
   /** Labels and annotations that have no field of their own. */
   labels: Pair[];
@@ -26,14 +45,19 @@ export interface Draft extends Condition {
   interval: string;
 }
 
+/** PromQL takes a series for present this long after its last sample. */
+const LOOKBACK = '5m';
+
 export const isWebUrl = (text: string): boolean => /^https?:\/\/[^\s/]\S*$/i.test(text.trim());
 
-function fieldsOf(rule: StoredRule) {
+function fieldsOf(rule: StoredRule, signal: Signal) {
   const isAlert = rule.record === undefined;
   const { severity = '', ...labels } = rule.labels ?? {};
   const { summary = '', runbook_url: runbook = '', ...annotations } = rule.annotations ?? {};
+  const condition = isAlert ? conditionOf(rule.expr, signal) : { ...conditionOf('', signal), query: rule.expr };
   return {
-    ...(isAlert ? conditionOf(rule.expr) : { query: rule.expr, operator: '', threshold: '' }),
+    ...condition,
+    typedQuery: condition.query,
     isAlert,
     name: rule.alert ?? rule.record ?? '',
     for: rule.for ?? '',
@@ -48,20 +72,33 @@ function fieldsOf(rule: StoredRule) {
   };
 }
 
-export const draftOf = ({ key, rule }: Original): Draft => ({
-  ...fieldsOf(rule),
-  namespace: key.namespace,
-  group: key.group,
-});
+export function draftOf({ key, rule }: Original, metadata: Metadata = {}): Draft {
+  const plain = fieldsOf(rule, key.signal);
+  const fields = withUnit(plain, unitOfQuery(key.signal, plain.query, metadata));
+  // A summary that the form has written also has the threshold in the user's own unit, such as `0.9 s`.
+  const spellings = [
+    fields.threshold,
+    / (?:is [a-z ]+|equals?) ([-\d][^{]*): \{\{ \$value/.exec(fields.summary)?.[1] ?? '',
+  ];
+  const written = spellings
+    .map((threshold) => ({ ...fields, threshold }))
+    .find((guess) => expressionOf(guess) === expressionOf(fields) && summaryOf(guess) === fields.summary);
+  return { ...(written ? { ...written, summary: undefined } : fields), namespace: key.namespace, group: key.group };
+}
 
-export function newDraft(signal: Signal, query: string): Draft {
+/** A page that names the `unit` has written its query on purpose, so that query keeps its scope. */
+export function newDraft(signal: Signal, given: string, metadata: Metadata = {}, unit?: Unit): Draft {
   // A count waits for nothing, because one line leaves its window before `for` is over.
   const rule =
-    signal === 'logs' && isLinesQuery(query) ? { expr: `${countOf(query)} > 0` } : { expr: query, for: '5m' };
-  const fields = fieldsOf(rule);
+    signal === 'logs' && isLinesQuery(given) ? { expr: `${countOf(given)} > 0` } : { expr: given, for: '5m' };
+  const fields = fieldsOf(rule, signal);
   const operator = fields.operator || (isCondition(fields.query) ? '' : '>');
-  return { ...fields, operator, severity: 'warning', namespace: 'alerts', group: '' };
+  const query = (signal === 'metrics' && !fields.operator && !unit && gaugeIn(fields.query, metadata)) || fields.query;
+  const defaults = { fillsGaps: true, summary: undefined, severity: 'warning', namespace: 'alerts', group: '' };
+  return withUnit({ ...fields, ...defaults, query, operator }, unit ?? unitOfQuery(signal, query, metadata));
 }
+
+export const summaryIn = (draft: Draft): string => draft.summary ?? summaryOf(draft);
 
 /** Returns the pairs that the user has filled in. */
 export const filled = (pairs: Pair[]): Pair[] =>
@@ -73,7 +110,7 @@ const withFields = (pairs: Pair[], fields: Labels): Pair[] => [
 ];
 const labelsOf = (draft: Draft) => withFields(draft.labels, { severity: draft.severity.trim() });
 const annotationsOf = (draft: Draft) =>
-  withFields(draft.annotations, { summary: draft.summary, runbook_url: draft.runbook.trim() });
+  withFields(draft.annotations, { summary: summaryIn(draft), runbook_url: draft.runbook.trim() });
 
 function pairsFault(kind: string, pairs: Pair[]): string | undefined {
   const names = pairs.map(([name]) => name);
@@ -82,22 +119,33 @@ function pairsFault(kind: string, pairs: Pair[]): string | undefined {
   return twice && `The ${kind} “${twice}” is there twice. Remove one.`;
 }
 
+/** A rule that forgets a series before its window and its `for` are over would never fire for it. */
+function memoryFault(draft: Draft): string | undefined {
+  const timeMs = (text: string) => parseDurationMs(text.trim()) ?? 0;
+  const windowMs = Math.max(...windowsIn(draft.query).map(timeMs), draft.signal === 'metrics' ? timeMs(LOOKBACK) : 0);
+  if (!gapsOf(draft).remembers || timeMs(draft.memory) > windowMs + timeMs(draft.for)) return undefined;
+  return 'Enter a duration in “Remember series for” that is longer than the window of the query and “For” together.';
+}
+
 /** Returns the next thing that the user must do before the rule can be evaluated. */
 export function faultOf(draft: Draft): string | undefined {
   if (!draft.query.trim()) return 'Enter a query.';
-  if (expressionOf(draft) === undefined) return 'Enter a threshold, such as 0.5, 20k, 250 ms or 400 MiB.';
+  if (expressionOf(draft) === undefined)
+    return hasThreshold(draft)
+      ? readThreshold(draft.threshold, draft.unit).fault
+      : 'The query cannot be read. Correct it.';
   const durations = { For: draft.for, 'Keep firing for': draft.keepFiringFor, Interval: draft.interval };
   for (const [name, text] of Object.entries(durations)) {
     if (!['', '0'].includes(text.trim()) && parseDurationMs(text.trim()) === undefined)
       return `Enter a duration in “${name}”, such as 30s or 5m.`;
   }
-  return pairsFault('label', labelsOf(draft)) ?? pairsFault('annotation', annotationsOf(draft));
+  return memoryFault(draft) ?? pairsFault('label', labelsOf(draft)) ?? pairsFault('annotation', annotationsOf(draft));
 }
 
 /** Returns the rule of a draft without a fault. An unchanged expression keeps its layout and its comments. */
 export function ruleOf(draft: Draft, original?: StoredRule): StoredRule {
   const expression = expressionOf(draft) ?? '';
-  const expr = original && expressionOf(fieldsOf(original)) === expression ? original.expr : expression;
+  const expr = original && expressionOf(fieldsOf(original, draft.signal)) === expression ? original.expr : expression;
   const rule = { ...original, expr, labels: Object.fromEntries(labelsOf(draft)) };
   if (!draft.isAlert) return { ...rule, record: draft.name.trim() };
   return {

@@ -139,7 +139,7 @@ function Tip({ frame, cursor, unit }: { frame: Frame; cursor: Cursor; unit: Unit
             <span class="clip">
               <Text value={name} />
             </span>
-            <strong>{inUnit(value, unit)}</strong>
+            <strong>{inUnit(value, unit, utc)}</strong>
           </div>
         ))}
     </div>

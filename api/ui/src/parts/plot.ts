@@ -1,7 +1,7 @@
 // Options and data for uPlot.
 import uPlot from 'uplot';
 import { colorAt } from '../core/colors';
-import { inUnit, preciseTime, type Unit } from '../core/format';
+import { inUnit, preciseTime, UNITS, type Unit } from '../core/format';
 import type { Frame, Series } from '../core/frame';
 
 export type Shape = 'lines' | 'stacked' | 'bars';
@@ -22,6 +22,10 @@ const FEW_SERIES = 3;
 /** More series than these get thin lines and no single points, which cost most of the time. */
 const MANY_SERIES = 100;
 const BYTE_STEPS = Array.from({ length: 60 }, (_, power) => 2 ** power);
+const DATE_STEPS_S = [1 / 6, 0.5, 1, 3, 6, 12, 24, 48, 168, 720, 2160, 8760, 87_600, 876_000].map(
+  (hours) => hours * 3600,
+);
+const DATE_MARGIN_S = 1800;
 
 export const colorOf = (series: Series, index: number): string => series.color ?? colorAt(index);
 
@@ -85,14 +89,36 @@ export const timeOptions = (utc: boolean): Partial<uPlot.Options> => ({
   cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 8 } },
 });
 
+function valueAxis(unit: Unit, utc: boolean): uPlot.Axis {
+  const [quantity, size] = UNITS[unit];
+  const values = (length?: number) => (_: uPlot, ticks: number[]) =>
+    ticks.map((tick) => inUnit(tick, unit, utc).slice(0, length));
+  const axis = { ...AXIS, size: 54, space: 28, values: values() };
+  if (quantity === 'timestamp')
+    return {
+      ...axis,
+      size: 108,
+      incrs: DATE_STEPS_S.map((step) => step / size),
+      values: values('2026-01-31 12:00'.length),
+    };
+  if (unit === 'perMinute' || unit === 'bitRate') return { ...axis, size: 72 };
+  if (quantity !== 'bytes' && quantity !== 'byteRate') return axis;
+  return { ...axis, size: 72, ...(size === 1 && { incrs: BYTE_STEPS }) };
+}
+
 export function optionsOf(
   scene: () => Scene,
   shape: Shape,
   unit: Unit,
   utc: boolean,
 ): Omit<uPlot.Options, 'width' | 'height'> {
-  const isBytes = unit === 'bytes' || unit === 'byteRate';
+  const [quantity, size] = UNITS[unit];
   const valueRange = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
+    // An axis of dates would show nothing if it began in 1970.
+    if (quantity === 'timestamp' && least !== null && most !== null) {
+      const margin = Math.max(DATE_MARGIN_S / size, (most - least) * 0.08);
+      return [least - margin, most + margin];
+    }
     const low = Math.min(0, least ?? 0, ...scene().extraValues);
     const high = Math.max(0, most ?? 0, ...scene().extraValues);
     return [low * 1.08, high === low ? 1 : high * 1.08];
@@ -106,15 +132,6 @@ export function optionsOf(
     ...timeOptions(utc),
     series: seriesOptions(scene().frame, shape),
     scales: { x: { range: timeRange }, y: { range: valueRange } },
-    axes: [
-      timeAxis(utc),
-      {
-        ...AXIS,
-        size: isBytes ? 72 : 54,
-        space: 28,
-        ...(isBytes && { incrs: BYTE_STEPS }),
-        values: (_, ticks) => ticks.map((tick) => inUnit(tick, unit)),
-      },
-    ],
+    axes: [timeAxis(utc), valueAxis(unit, utc)],
   };
 }

@@ -130,6 +130,7 @@ function formTests(shop: Shop): void {
 
         await page.goto(address('ui/rule', { tenant: 'queues', q: 'absent(queue:length)' }));
         await input(page, 'Name').fill('Gone');
+        await input(page, 'Summary').fill('');
         await input(page, 'Namespace').fill(namespace);
         await input(page, 'Group').fill(fields.name);
         await save(page);

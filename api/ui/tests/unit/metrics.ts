@@ -1,13 +1,14 @@
 // Types, queries, units, heat maps and files of the page Metrics.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { inUnit } from '../../src/core/format';
 import { frameOf, total } from '../../src/core/frame';
 import { csvCell, csvRows } from '../../src/model/csv';
 import { classicSlices, heatOfSlices, type Slice } from '../../src/model/histogram';
 import { type PastQuery, withQuery } from '../../src/model/history';
 import { described, firstRecipe, inOrderOfUse, windowFor, withShortNames } from '../../src/model/promql';
 import { AGGREGATES, filtered, QUANTILES, queryOf, type Recipe, recipeOf } from '../../src/model/recipe';
-import { unitOfLogql, unitOfPromql } from '../../src/model/units';
+import { unitOfLogql, unitOfPromql, unitOfQuery } from '../../src/model/units';
 
 const RANGE = { startMs: 0, endMs: 1000 };
 const RECIPE: Recipe = { metric: 'a', matchers: [], show: 'sum', by: '', window: '5m' };
@@ -57,20 +58,67 @@ it('takes the unit from the names, unless the query changes it', () => {
     'a_bytes - b_bytes': 'bytes',
     'rate(a_bytes_total[5m])': 'byteRate',
     'rate(a_bytes_bucket[5m])': 'rate',
-    'rate(cpu_seconds_total[5m])': 'number',
+    'rate(cpu_seconds_total[5m])': 'ratio',
     'histogram_quantile(0.95, sum by (le) (rate(a_seconds_bucket[5m])))': 'seconds',
     'rate(a_seconds_sum[5m]) / rate(a_seconds_count[5m])': 'seconds',
     'avg(a_ratio)': 'share',
-    'a_bytes / 1024': 'number',
-    'a_bytes > bool 1': 'number',
+    'histogram_quantile(0.9, rate({"http.server.duration_milliseconds_bucket", a="b"}[5m]))': 'milliseconds',
+    '1000 * histogram_quantile(0.9, rate({__name__="a_seconds"}[5m]))': 'milliseconds',
+    'sum(rate(a_milliseconds_sum[5m])) by (b) / sum(rate(a_milliseconds_count[5m])) by (b) / 1e3': 'seconds',
+    'histogram_count(rate(a_seconds[5m]))': 'rate',
+    'rate(a_seconds_count[5m]) * 60': 'perMinute',
+    'increase(a_seconds_count[1h])': 'number',
+    'rate(a_milliseconds_total[5m])': 'number',
+    'rate(a_sum[5m]) / rate(a_count[5m])': 'number',
+    'rate(a_bytes_total[5m]) / rate(b_total[5m])': 'bytes',
+    'rate(a_bytes_total[5m]) * 8': 'bitRate',
+    'rate(a_total{code="500"}[5m]) / ignoring (code) rate(a_total[5m])': 'share',
+    'rate(a_total[5m]) / rate(b_total[5m])': 'ratio',
+    '1 - a_bytes / b_bytes': 'share',
+    '100 * (1 - a_bytes / b_bytes)': 'percent',
+    '100 * a_bytes / b': 'percent',
+    '100 - avg(irate(cpu_seconds_total{mode="idle"}[5m])) * 100': 'percent',
+    '1 - avg(rate(cpu_seconds_total[5m]))': 'share',
+    'a_percent / 100': 'share',
+    'a_bytes / on (pod) kube_pod_container_resource_limits{resource="memory"}': 'share',
+    'a_bytes * on (instance) group_left (nodename) node_uname_info': 'bytes',
+    'predict_linear(a_bytes[6h], 4 * 3600) < 0 and b > 1': 'bytes',
+    '{"system.cpu.utilization"}': 'share',
+    'job:a_bytes:rate5m': 'byteRate',
+    'jvm_memory_bytes_used / 1024 / 1024': 'mebibytes',
+    'a_bytes / 1024': 'kibibytes',
+    'a_bytes / 7': 'number',
+    'a_bytes + b_seconds': 'number',
+    'a_seconds or b_milliseconds': 'number',
+    'a_bytes > bool 1': 'ratio',
     'count(a_bytes)': 'number',
-    'max(process_start_time_seconds)': 'number',
+    'avg(node_boot_time_seconds)': 'timestamp',
+    'time() - max(process_start_time_seconds)': 'seconds',
+    '(probe_ssl_earliest_cert_expiry - time()) / 86400': 'days',
+    'time() - last_backup': 'seconds',
+    'max_over_time(rate(a_bytes_total[5m])[1h:1m] offset -1d) # b_seconds': 'byteRate',
+    'sum(a_bytes': 'number',
+    [`${'('.repeat(5000)}a_bytes${')'.repeat(5000)}`]: 'number',
   };
   for (const [query, unit] of Object.entries(units)) assert.equal(unitOfPromql(query), unit, query);
-  assert.deepEqual(['sum(bytes_rate({a="1"}[1m]))', 'count(rate({a="1"}[1m]))'].map(unitOfLogql), [
-    'byteRate',
-    'number',
-  ]);
+  const ofLogs = {
+    'sum(bytes_rate({a="1"}[1m]))': 'byteRate',
+    'count(rate({a="1"}[1m]))': 'number',
+    'quantile_over_time(0.9, {a="1"} | logfmt | unwrap duration(took) [1m]) by (a)': 'seconds',
+    'avg_over_time({a="1"} | json | unwrap duration [1m])': 'number',
+    'max_over_time({a="1"} | json | unwrap latency_ms | __error__="" [1m])': 'milliseconds',
+    'sum(rate({a="1"} | json | unwrap bytes(size) [1m]))': 'byteRate',
+    'sum(rate({a="1"} |= ") / 5" [1m])) / sum(rate({a="1"}[1m]))': 'share',
+  };
+  for (const [query, unit] of Object.entries(ofLogs)) assert.equal(unitOfLogql(query), unit, query);
+  for (const unit of ['ms', 'milliseconds']) {
+    const metadata = { 'a.b': [{ type: 'histogram', help: '', unit }] };
+    assert.equal(unitOfQuery('metrics', 'histogram_quantile(0.9, rate({"a.b_bucket"}[5m]))', metadata), 'milliseconds');
+  }
+  assert.deepEqual(
+    [inUnit(1500, 'milliseconds'), inUnit(90, 'percent'), inUnit(1.7e9, 'timestamp'), inUnit(2e6, 'bitRate')],
+    ['1.5 s', '90 %', '2023-11-14 22:13:20', '2 Mbit/s'],
+  );
 });
 
 const rowsOf = (slices: Slice[]) =>

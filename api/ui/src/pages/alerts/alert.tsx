@@ -1,9 +1,10 @@
 // One alerting rule: its alerts, its graph and its history.
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { alertingOf, useAlerting } from '../../api/alerting';
-import { EVERY_MS, isFile, useRuleGroups } from '../../api/rules';
+import { useUnit } from '../../api/query-facts';
+import { EVERY_MS, type GroupRule, isFile, useRuleGroups } from '../../api/rules';
 import { useView } from '../../core/view';
-import { conditionOf } from '../../model/condition';
+import { conditionOf, withUnit } from '../../model/condition';
 import { Card, Empty, Result } from '../../parts/basics';
 import { History } from './history';
 import { DeliveryNotice, FROM_FILE, ReadOnlyHint } from './notices';
@@ -37,9 +38,7 @@ export function AlertPage() {
             <>
               <DeliveryNotice of={alerting} />
               <RuleCard group={group} rule={rule} onSilence={open} alerting={alertingOf(alerting, group.tenant)} />
-              <Card title="Graph">
-                <RuleGraph tenant={group.tenant} signal={group.signal} condition={conditionOf(rule.query)} />
-              </Card>
+              <Graph group={group} rule={rule} />
               <History key={JSON.stringify(key)} group={group} rule={rule} />
               {isFile(group.file) && <p class="dim">{FROM_FILE}</p>}
               <ReadOnlyHint />
@@ -54,5 +53,15 @@ export function AlertPage() {
       </Result>
       {dialog}
     </>
+  );
+}
+
+function Graph({ group: { tenant, signal }, rule }: GroupRule) {
+  const condition = useMemo(() => conditionOf(rule.query, signal), [rule.query, signal]);
+  const unit = useUnit(signal, condition.query, tenant);
+  return (
+    <Card title="Graph">
+      <RuleGraph tenant={tenant} condition={withUnit(condition, unit)} />
+    </Card>
   );
 }

@@ -1,6 +1,7 @@
 // Changes of a rule's alerts. The ruler writes each one as a line into the tenant's logs.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { queryLines } from '../../api/logs';
+import { useUnit } from '../../api/query-facts';
 import type { GroupRule } from '../../api/rules';
 import { nowMs } from '../../core/clock';
 import { dateTime, inUnit } from '../../core/format';
@@ -13,7 +14,6 @@ import type { Line } from '../../model/line';
 import { Card, Chips, Result } from '../../parts/basics';
 import { Table } from '../../parts/table';
 import { State } from './alert-parts';
-import { unitOfRule } from './rule-graph';
 
 const CHANGES_MAX = 500;
 const RELOAD_MS_MIN = 30_000;
@@ -64,7 +64,7 @@ export function History({ group, rule }: GroupRule) {
   const loaded = useLoad([tenant, query, states], load);
   const rows = useRef(loaded.data);
   rows.current = loaded.data ?? rows.current;
-  const unit = unitOfRule(group.signal, rule.query);
+  const unit = useUnit(group.signal, rule.query, tenant);
   const week = textOf(lastWeekOf(resolve(range, nowMs())));
   return (
     <Card
@@ -82,7 +82,7 @@ export function History({ group, rule }: GroupRule) {
               columns={[
                 { name: 'Time', cell: ({ timeMs }) => dateTime(timeMs, utc) },
                 { name: 'State', cell: ({ state }) => <State state={state} /> },
-                { name: 'Value', look: 'minor', cell: ({ value }) => inUnit(value, unit) },
+                { name: 'Value', look: 'minor', cell: ({ value }) => inUnit(value, unit, utc) },
                 { name: 'Labels', look: 'wide', cell: ({ labels }) => <Chips labels={labels} /> },
               ]}
             />

@@ -6,12 +6,12 @@ import { inUnit, seconds, type Unit } from '../../core/format';
 import type { Labels } from '../../core/quote';
 import { useView } from '../../core/view';
 import { alertSubject, type Subject } from '../../model/subject';
+import { unitOfQuery } from '../../model/units';
 import { Ago, Card, Text } from '../../parts/basics';
 import { ExplainLink } from '../../parts/explain-link';
 import { More } from '../../parts/table';
 import { AlertLabels, AlertState, Annotations, MutedBy, State } from './alert-parts';
 import { useReadOnlyReason } from './notices';
-import { unitOfRule } from './rule-graph';
 import { ruleParams } from './rule-key';
 import { EditLink, Expression } from './rules';
 
@@ -63,7 +63,7 @@ export function RuleCard({
               alert={alert}
               subject={{ ...alertSubject(rule.name, alert.labels), tenant: group.tenant, from: '', to: '' }}
               alerting={alerting}
-              unit={unitOfRule(group.signal, rule.query)}
+              unit={unitOfQuery(group.signal, rule.query)}
               onSilence={maySilence ? onSilence : undefined}
             />
           ))}

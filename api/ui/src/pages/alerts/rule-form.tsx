@@ -1,44 +1,75 @@
 // The page that adds an alerting rule, or changes or deletes a stored rule.
 import { useState } from 'preact/hooks';
 import { useAlerting } from '../../api/alerting';
+import { type Facts, loadFacts, sourcesIn } from '../../api/query-facts';
 import { deleteRule, INTERVAL_DEFAULT, type Original, readRule, saveRule } from '../../api/ruler';
 import { isFile, useRuleGroups } from '../../api/rules';
 import { go } from '../../core/address';
+import { isUnit } from '../../core/format';
+import type { Ask } from '../../core/http';
 import { useAction, useLoad } from '../../core/load';
 import { useParam, useView } from '../../core/view';
 import { type Draft, draftOf, faultOf, newDraft, ruleOf } from '../../model/rule-draft';
+import { unitOfQuery } from '../../model/units';
 import { Notices, Result } from '../../parts/basics';
 import { Confirm, onFields } from '../../parts/forms';
 import { DeliveryNotice, FROM_FILE, useReadOnlyReason } from './notices';
 import { GroupFields, NotificationFields, RuleFields } from './rule-fields';
 import { isGroupOf, keyParams, useRuleKey } from './rule-key';
 import { RulePreview } from './rule-preview';
+import { SpanSource } from './span-source';
+import { useDebounced } from './use-debounced';
 
 const JOINS =
   'The rule moves into another group, whose interval, query_offset and limit then apply. It keeps its labels.';
 
-export function RuleFormPage() {
-  const key = useRuleKey();
-  const query = useParam('q');
-  const reason = useReadOnlyReason() ?? (isFile(key.namespace) ? FROM_FILE : undefined);
-  if (reason) return <Notices tone="info" texts={[reason]} />;
-  return key.rule ? (
-    <StoredRuleForm key={JSON.stringify(key)} />
-  ) : (
-    <RuleForm key={key.signal + query} first={newDraft(key.signal, query)} />
-  );
+/** The content of the form when it opens. */
+interface Start {
+  first: Draft;
+  facts: Facts;
+  original?: Original;
 }
 
-/** Reads the rule only once, because saving must notice the changes of other users since then. */
-function StoredRuleForm() {
+export function RuleFormPage() {
   const key = useRuleKey();
-  const [original, setOriginal] = useState<Original>();
-  const loaded = useLoad([], () => readRule(key).then(setOriginal), { skip: original !== undefined });
-  return original ? (
-    <RuleForm first={draftOf(original)} original={original} />
-  ) : (
-    <Result of={loaded}>{() => null}</Result>
-  );
+  const [query, traceql, unit] = [useParam('q'), useParam('traceql'), useParam('unit')];
+  const reason = useReadOnlyReason() ?? (isFile(key.namespace) ? FROM_FILE : undefined);
+  if (reason) return <Notices tone="info" texts={[reason]} />;
+  const readStored = async (ask: Ask): Promise<Start> => {
+    const original = await readRule(key);
+    const facts = await loadFacts(ask, key.signal, original.rule.expr);
+    return { first: draftOf(original, facts.metadata), facts, original };
+  };
+  const newForm = (text: string) => {
+    const read = async (ask: Ask): Promise<Start> => {
+      const facts = await loadFacts(ask, key.signal, text);
+      return { first: newDraft(key.signal, text, facts.metadata, isUnit(unit) ? unit : undefined), facts };
+    };
+    return <LoadedForm key={key.signal + unit + text} read={read} />;
+  };
+  if (key.rule) return <LoadedForm key={JSON.stringify(key)} read={readStored} />;
+  return traceql ? <SpanSource traceql={traceql}>{newForm}</SpanSource> : newForm(query);
+}
+
+/** Reads only once, because saving must notice the changes of other users since then. */
+function LoadedForm({ read }: { read(ask: Ask): Promise<Start> }) {
+  const [start, setStart] = useState<Start>();
+  const loaded = useLoad([], (ask) => read(ask).then(setStart), { skip: start !== undefined });
+  return start ? <RuleForm {...start} /> : <Result of={loaded}>{() => null}</Result>;
+}
+
+/** Returns the draft with the unit of its present query, and the facts about that query. */
+function useDraft({ first, facts: firstFacts }: Start) {
+  const [typed, setTyped] = useState(first);
+  const { signal } = first;
+  const query = useDebounced(typed.query);
+  const sources = sourcesIn(signal, query);
+  const skip = sources.join() === sourcesIn(signal, first.query).join();
+  const facts = useLoad([sources], (ask) => loadFacts(ask, signal, query), { skip, everyMs: 0 }).data ?? firstFacts;
+  // The first unit may come from the page that has written the query, and then it holds only for that query.
+  const unit = typed.query === first.query ? first.unit : unitOfQuery(signal, typed.query, facts.metadata);
+  const set = (changes: Partial<Draft>) => setTyped((old) => ({ ...old, ...changes }));
+  return { draft: { ...typed, unit }, set, streamLabels: facts.streamLabels };
 }
 
 const durationText = (timeS: number): string => {
@@ -46,17 +77,18 @@ const durationText = (timeS: number): string => {
   return Number.isInteger(timeS) ? `${timeS}s` : `${Math.round(timeS * 1000)}ms`;
 };
 
-function RuleForm({ first, original }: { first: Draft; original?: Original }) {
+function RuleForm(start: Start) {
+  const { original } = start;
   const { link, range } = useView();
   const { tenant, signal } = useRuleKey();
-  const [draft, setDraft] = useState(first);
+  const fields = useDraft(start);
+  const { draft } = fields;
   const action = useAction();
   const alerting = useAlerting(0);
   const target = { tenant, signal, namespace: draft.namespace.trim(), group: draft.group.trim() || draft.name.trim() };
   const existing = useRuleGroups({ exclude_alerts: 'true' }, 0).data?.find((group) => isGroupOf(target, group));
   const interval = existing ? durationText(existing.interval) : (original?.group.interval ?? INTERVAL_DEFAULT);
   const joins = original && existing && !isGroupOf(original.key, existing);
-  const fields = { draft, set: (changes: Partial<Draft>) => setDraft((old) => ({ ...old, ...changes })) };
   const save = async () => {
     const fault = faultOf(draft);
     if (fault) throw new Error(fault);
@@ -73,12 +105,8 @@ function RuleForm({ first, original }: { first: Draft; original?: Original }) {
     <>
       {draft.isAlert && <DeliveryNotice of={alerting} />}
       <form class="rule-form alert-form" onSubmit={onFields(() => action.run(save))}>
-        <RuleFields {...fields} signal={signal} />
-        <RulePreview
-          signal={signal}
-          draft={{ ...draft, interval: draft.interval.trim() || interval }}
-          group={original?.group}
-        />
+        <RuleFields {...fields} />
+        <RulePreview draft={{ ...draft, interval: draft.interval.trim() || interval }} group={original?.group} />
         <div class="stack">
           {draft.isAlert && <NotificationFields {...fields} />}
           <GroupFields {...fields} existing={existing} interval={interval} />

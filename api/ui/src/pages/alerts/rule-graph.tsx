@@ -2,45 +2,32 @@
 import { useMemo } from 'preact/hooks';
 import { queryLogMetrics } from '../../api/logs';
 import { queryRange } from '../../api/metrics';
-import type { Signal } from '../../api/rules';
 import { RED } from '../../core/colors';
 import { count, type Unit } from '../../core/format';
 import type { Frame } from '../../core/frame';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { type Condition, parseThreshold } from '../../model/condition';
+import { type Condition, limitOf } from '../../model/condition';
 import { isLinesQuery } from '../../model/logql';
 import type { Subject } from '../../model/subject';
-import { unitOfLogql, unitOfPromql } from '../../model/units';
 import { Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 import { colorOf } from '../../parts/plot';
 
 const SERIES_MAX = 200;
 
-export const unitOfRule = (signal: Signal, query: string): Unit =>
-  signal === 'logs' ? unitOfLogql(query) : unitOfPromql(query);
-
-export function RuleGraph({ tenant, signal, condition }: { tenant: string; signal: Signal; condition: Condition }) {
-  const { query, operator, threshold } = condition;
+export function RuleGraph({ tenant, condition }: { tenant: string; condition: Condition }) {
+  const { signal, query, unit } = condition;
   const load = (ask: Ask) => {
     if (signal === 'metrics') return queryRange({ ...ask, tenant }, query);
     if (isLinesQuery(query)) throw new Error('A rule needs numbers. Count the lines with count_over_time.');
     return queryLogMetrics({ ...ask, tenant }, query);
   };
-  const unit = unitOfRule(signal, query);
   const subject = signal === 'logs' ? { tenant, logql: query } : { tenant, promql: query };
   const loaded = useLoad([tenant, signal, query], load, { skip: !query.trim() });
   return (
     <Result of={loaded}>
-      {(frame) => (
-        <Graph
-          frame={frame}
-          subject={subject}
-          unit={unit}
-          threshold={operator ? parseThreshold(threshold) : undefined}
-        />
-      )}
+      {(frame) => <Graph frame={frame} subject={subject} unit={unit} threshold={limitOf(condition)} />}
     </Result>
   );
 }

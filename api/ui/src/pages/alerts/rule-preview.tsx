@@ -1,8 +1,6 @@
 // The graph of a rule that is being written, and the alerts that it would have fired in the page's range.
-import { useEffect, useState } from 'preact/hooks';
 import { type Backtest, backtest } from '../../api/backtest';
 import type { StoredGroup } from '../../api/ruler';
-import type { Signal } from '../../api/rules';
 import { counted, dateTime, seconds } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
@@ -12,28 +10,17 @@ import { Card, Notices, Result, Text } from '../../parts/basics';
 import { Table } from '../../parts/table';
 import { AlertLabels } from './alert-parts';
 import { RuleGraph } from './rule-graph';
+import { useDebounced } from './use-debounced';
 
-const TYPING_MS = 500;
-
-/** Follows a value after a pause in typing, because a node runs only two backtests at a time. */
-function useDebounced<T>(value: T): T {
-  const [settled, setSettled] = useState(value);
-  useEffect(() => {
-    const timer = setTimeout(() => setSettled(value), TYPING_MS);
-    return () => clearTimeout(timer);
-  }, [JSON.stringify(value)]);
-  return settled;
-}
-
-export function RulePreview({ signal, draft: typed, group }: { signal: Signal; draft: Draft; group?: StoredGroup }) {
+export function RulePreview({ draft: typed, group }: { draft: Draft; group?: StoredGroup }) {
   const { tenant } = useView();
-  // Names and annotations change no result, so typing them starts no backtest.
+  // A node runs only two backtests at a time. Names and annotations change no result, so typing them starts none.
   const draft = useDebounced<Draft>({ ...typed, name: 'preview', summary: '', runbook: '', annotations: [] });
   const expression = expressionOf(typed);
   const longWindow = draft.isAlert && longWindowIn(draft.query);
   const fault = faultOf(draft);
   const tried = { ...group, name: 'preview', interval: draft.interval, rules: [ruleOf(draft)] };
-  const loaded = useLoad([tried], (ask) => backtest(ask, signal, tried), {
+  const loaded = useLoad([tried], (ask) => backtest(ask, draft.signal, tried), {
     skip: !draft.isAlert || fault !== undefined,
     everyMs: 0,
   });
@@ -52,8 +39,8 @@ export function RulePreview({ signal, draft: typed, group }: { signal: Signal; d
           ]}
         />
       )}
-      <RuleGraph tenant={tenant} signal={signal} condition={draft} />
-      <Notices tone="info" texts={[fault]} />
+      <RuleGraph tenant={tenant} condition={draft} />
+      {!draft.isAlert && <Notices tone="info" texts={[fault]} />}
       <Result of={loaded}>{(result) => <Episodes {...result} />}</Result>
     </Card>
   );

@@ -1,5 +1,6 @@
 // The answer of a query as a table or as a heat map.
 import type { Row } from '../../api/metrics';
+import { useMetadata } from '../../api/query-facts';
 import { inUnit } from '../../core/format';
 import { selectorOf } from '../../core/quote';
 import { csvRows } from '../../model/csv';
@@ -41,7 +42,7 @@ export function InstantTable({ rows }: { rows: Row[] }) {
 }
 
 export function Buckets({ heat, query }: { heat: Heat; query: string }) {
-  const boundUnit = unitOfBounds(query);
+  const boundUnit = unitOfBounds(query, useMetadata('metrics', query));
   const valueUnit = /\bi?rate\s*\(/.test(query) ? 'rate' : 'number';
   return (
     <HeatMap

@@ -7,7 +7,6 @@ import { dateTime, inUnit, type Unit } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { useParam, useView } from '../../core/view';
 import { originOfLabels, traceIdIn } from '../../model/links';
-import { unitOfBounds } from '../../model/units';
 import { Chips, Result } from '../../parts/basics';
 import type { Mark } from '../../parts/chart';
 import { RelatedLinks } from '../../parts/related';
@@ -31,6 +30,7 @@ export function useExemplars(
   query: string,
   prefix: string,
   isWanted: boolean,
+  unit: Unit,
 ): { marks?: Mark[]; list?: ComponentChildren } {
   const parameter = `${prefix}exemplar`;
   const chosenId = useParam(parameter);
@@ -43,7 +43,6 @@ export function useExemplars(
     { skip: !isWanted },
   );
   if (!isWanted) return {};
-  const unit = unitOfBounds(query);
   const marks = loaded.data?.marked.map((exemplar) => ({
     timeMs: exemplar.timeMs,
     value: exemplar.value,

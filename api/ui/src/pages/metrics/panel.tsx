@@ -1,6 +1,7 @@
 // One query of PromQL with its controls and its answer. Its parameters begin with a prefix such as `g0.`.
 import { useEffect, useMemo } from 'preact/hooks';
 import { hasNativeHistograms, queryHeat, queryInstant, queryRange } from '../../api/metrics';
+import { useMetadata } from '../../api/query-facts';
 import { type Changes, change, here } from '../../core/address';
 import type { Frame, Series } from '../../core/frame';
 import type { Ask } from '../../core/http';
@@ -8,7 +9,7 @@ import { useLoad } from '../../core/load';
 import { parseDurationMs } from '../../core/range';
 import { submit, useParam, useView } from '../../core/view';
 import { bucketsQuery, filtered, isQuantile, queryOf, type Recipe, recipeOf } from '../../model/recipe';
-import { unitOfPromql } from '../../model/units';
+import { unitOfBounds, unitOfQuery } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
 import { ExplainLink } from '../../parts/explain-link';
 import { FilterLinks } from '../../parts/filters';
@@ -104,7 +105,8 @@ const withQuery = (prefix: string, query: string): Changes => ({ [`${prefix}expr
 
 function Graph({ prefix, query, frame, recipe }: { prefix: string; query: string; frame: Frame; recipe?: Recipe }) {
   const { isStacked, showsExemplars } = useLook(prefix);
-  const { marks, list } = useExemplars(query, prefix, showsExemplars);
+  const metadata = useMetadata('metrics', query);
+  const { marks, list } = useExemplars(query, prefix, showsExemplars, unitOfBounds(query, metadata));
   const filters = recipe?.by
     ? ({ labels }: Series) => {
         const value = labels[recipe.by] ?? '';
@@ -113,7 +115,7 @@ function Graph({ prefix, query, frame, recipe }: { prefix: string; query: string
       }
     : undefined;
   const names = Object.keys(frame.series[0]?.labels ?? {});
-  const unit = hasNativeHistograms(frame) ? 'number' : unitOfPromql(query);
+  const unit = hasNativeHistograms(frame) ? 'number' : unitOfQuery('metrics', query, metadata);
   return (
     <SeriesView
       frame={frame}

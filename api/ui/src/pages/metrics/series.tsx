@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks';
 import { here } from '../../core/address';
 import { counted, inUnit, type Unit } from '../../core/format';
 import type { Frame, Series } from '../../core/frame';
-import { useParam } from '../../core/view';
+import { useParam, useView } from '../../core/view';
 import { csvRows } from '../../model/csv';
 import type { Subject } from '../../model/subject';
 import { Text } from '../../parts/basics';
@@ -28,11 +28,6 @@ interface Props {
 
 const SERIES_MAX = 2000;
 
-function figure({ values }: Series, unit: Unit, pick: (known: number[]) => number | undefined): string {
-  const known = values.filter((value) => value !== null);
-  return known.length > 0 ? inUnit(pick(known) ?? 0, unit) : '–';
-}
-
 function csvOf({ series, timesMs }: Frame): string[] {
   const sampleAt = (value: number | null, index: number): [number, string][] =>
     value === null ? [] : [[timesMs[index] ?? 0, String(value)]];
@@ -41,6 +36,11 @@ function csvOf({ series, timesMs }: Frame): string[] {
 
 export function SeriesView({ frame, subject, parameter, unit = 'number', filters, stacked, marks, children }: Props) {
   const alone = useParam(parameter);
+  const { utc } = useView();
+  const figure = ({ values }: Series, pick: (known: number[]) => number | undefined) => {
+    const known = values.filter((value) => value !== null);
+    return known.length > 0 ? inUnit(pick(known) ?? 0, unit, utc) : '–';
+  };
   const all = useMemo(
     () => frame.series.map((series, index) => ({ ...series, color: colorOf(series, index) })),
     [frame],
@@ -95,14 +95,14 @@ export function SeriesView({ frame, subject, parameter, unit = 'number', filters
             {
               name: 'Min',
               look: 'number minor',
-              cell: (series) => figure(series, unit, (known) => Math.min(...known)),
+              cell: (series) => figure(series, (known) => Math.min(...known)),
             },
             {
               name: 'Max',
               look: 'number minor',
-              cell: (series) => figure(series, unit, (known) => Math.max(...known)),
+              cell: (series) => figure(series, (known) => Math.max(...known)),
             },
-            { name: 'Last', look: 'number', cell: (series) => figure(series, unit, (known) => known.at(-1)) },
+            { name: 'Last', look: 'number', cell: (series) => figure(series, (known) => known.at(-1)) },
           ]}
         />
       )}

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hasNativeHistograms, queryRange } from '../../api/metrics';
+import { useMetadata } from '../../api/query-facts';
 import { cut, visible } from '../../core/format';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
@@ -9,7 +10,7 @@ import { stepMsOf } from '../../core/range';
 import { useParam } from '../../core/view';
 import { withShortNames } from '../../model/promql';
 import { isQuantile, queryOf, type Recipe } from '../../model/recipe';
-import { unitOfPromql } from '../../model/units';
+import { unitOfQuery } from '../../model/units';
 import { Badge, Card, Result, Text } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 
@@ -51,6 +52,7 @@ export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Pro
   const atMs = Number(useParam('at')) || undefined;
   const loaded = useLoad([asked], (ask) => load({ ...ask, isPreview: true }, asked), { paused: !isInSight });
   const recipe = loaded.data?.recipe ?? asked;
+  const metadata = useMetadata('metrics', loaded.data ? queryOf(recipe) : '');
   return (
     <Card
       label={title}
@@ -80,7 +82,7 @@ export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Pro
               <Chart
                 frame={frame}
                 label={title}
-                unit={unitOfPromql(queryOf(recipe))}
+                unit={unitOfQuery('metrics', queryOf(recipe), metadata)}
                 subject={{ promql: queryOf(recipe) }}
                 atMs={atMs}
                 height={130}

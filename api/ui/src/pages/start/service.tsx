@@ -16,6 +16,7 @@ import { narrowed, p95Query, piped, spansOf } from '../../model/traceql';
 import { Card, Empty, Notice, Notices, Result, Text } from '../../parts/basics';
 import { Chart } from '../../parts/chart';
 import { ExplainLink } from '../../parts/explain-link';
+import { AlertOnQuery } from '../alerts/alert-on-query';
 import { LatestLines } from '../logs/latest';
 import { ErrorShare } from '../traces/group-table';
 import { Errors } from './service-errors';
@@ -85,13 +86,13 @@ function ServiceView({ name }: { name: string }) {
         {(found) =>
           found ? (
             <div class="charts">
-              <Curve title="Rate" frame={found.rates} unit="rate">
+              <Curve title="Rate" query={piped(found.requests, 'rate()')} frame={found.rates} unit="rate">
                 {inUnit(found.service.perSecond ?? 0, 'rate')}
               </Curve>
-              <Curve title="Error rate" frame={found.errors} unit="rate">
+              <Curve title="Error rate" query={piped(found.requests, 'rate()')} frame={found.errors} unit="rate">
                 <ErrorShare share={found.service.errorShare} />
               </Curve>
-              <Curve title="p95" frame={found.p95} unit="seconds">
+              <Curve title="p95" query={p95Query(found.requests)} frame={found.p95} unit="seconds">
                 {seconds(found.service.p95Seconds ?? 0)} <span class="dim">(max {seconds(found.maxSeconds)})</span>
               </Curve>
             </div>
@@ -120,11 +121,13 @@ function ServiceView({ name }: { name: string }) {
 
 function Curve({
   title,
+  query,
   frame,
   unit,
   children,
 }: {
   title: string;
+  query: string;
   frame: Frame;
   unit: Unit;
   children: ComponentChildren;
@@ -133,6 +136,9 @@ function Curve({
   return (
     <Card title={title} tools={<strong>{children}</strong>}>
       <Chart frame={frame} label={title} subject={{ service }} unit={unit} height={130} />
+      <div class="tools small">
+        <AlertOnQuery language="traceql" query={query} isErrorShare={title === 'Error rate'} />
+      </div>
     </Card>
   );
 }

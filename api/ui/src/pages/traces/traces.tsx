@@ -8,12 +8,14 @@ import { stepMsOf } from '../../core/range';
 import { submit, useView } from '../../core/view';
 import { cellCondition, parseCell } from '../../model/durations';
 import { asTraceId } from '../../model/links';
+import { unitOfTraceql } from '../../model/span-rule';
 import { spansSubject } from '../../model/subject';
 import { FORM_FIELDS, isMetricsQuery, narrowed, queryOfForm, type SearchForm } from '../../model/traceql';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
 import { ExplainLink } from '../../parts/explain-link';
 import { Partners } from '../../parts/partners';
 import { QueryInput } from '../../parts/query';
+import { AlertOnQuery } from '../alerts/alert-on-query';
 import { SeriesView } from '../metrics/series';
 import { Results } from './results';
 import { SearchFields } from './search-form';
@@ -88,12 +90,15 @@ function Search({ query, form, fault }: { query: string; form?: SearchForm; faul
         {query && (
           <div class="bar">
             <ExplainLink subject={spansSubject(query)} />
+            {givesNumbers && <AlertOnQuery language="traceql" query={query} />}
             {!givesNumbers && <Partners language="traceql" query={query} />}
           </div>
         )}
         <Notices tone="bad" texts={faults} />
         <Result of={graph} parameter="q">
-          {(frame) => <SeriesView frame={frame} subject={spansSubject(query)} parameter="series" />}
+          {(frame) => (
+            <SeriesView frame={frame} subject={spansSubject(query)} parameter="series" unit={unitOfTraceql(query)} />
+          )}
         </Result>
       </Card>
       {query && !givesNumbers && <Results query={query} form={form} hits={hits} limit={limit} cell={cell} />}
