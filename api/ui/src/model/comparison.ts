@@ -39,6 +39,27 @@ interface Count {
   count: number;
 }
 
+/** Words for the time that a request took, and for its end. Explain has the same ones in `query/src/explain/names.rs`. */
+const DURATION_WORDS = ['duration', 'latency', 'elapsed', 'took'];
+const OUTCOME_WORDS = [
+  ...['status', 'statuscode', 'error', 'errors', 'err', 'exception', 'outcome', 'result', 'success', 'failed'],
+  ...['failures', 'level', 'lvl', 'severity', 'msg', 'message', 'stack', 'stacktrace', ...DURATION_WORDS],
+];
+
+/** Capitals and punctuation divide the words of a name. */
+function hasWord(name: string, words: string[]): boolean {
+  return name.split(/[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/).some((word) => words.includes(word.toLowerCase()));
+}
+
+export const isDuration = (field: string): boolean => hasWord(field, DURATION_WORDS);
+
+/** Whether a field tells how a request ended. That failed requests have the status 500 is no news. */
+export function isOutcome(field: string): boolean {
+  const isCode =
+    field === 'span.code' || (hasWord(field, ['code']) && hasWord(field, ['response', 'http', 'grpc', 'exit']));
+  return isCode || hasWord(field, OUTCOME_WORDS);
+}
+
 const totalOf = (counts: Count[], side: Side): number =>
   counts.find(({ type }) => type === `${side}_total`)?.count ?? 0;
 

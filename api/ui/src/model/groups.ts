@@ -1,7 +1,7 @@
 // Figures of spans that have the same values in some fields.
 import { grouped, total } from '../core/frame';
 import type { Labels } from '../core/quote';
-import { EXCEPTION, equals } from './traceql';
+import { DATABASE_FIELDS, equals, PEER_ADDRESS_FIELDS, PEER_NAME_FIELDS, SERVICE } from './traceql';
 
 /** The value of one series over the whole range. */
 export interface Figure {
@@ -17,15 +17,6 @@ export interface Group {
   count: number;
   failed: number;
   p95Seconds?: number;
-}
-
-export interface ErrorGroup {
-  /** The message of the status, and that of the exception if it differs. */
-  texts: string[];
-  condition: string;
-  count: number;
-  operations: string[];
-  pods: { name: string; namespace?: string }[];
 }
 
 export const sumOf = (figures: Figure[]): number => total(figures.map(({ value }) => value));
@@ -69,24 +60,18 @@ export function groupsOf(fields: string[], counts: Figure[], p95: Figure[]): Gro
 
 export const distinct = (texts: (string | undefined)[]): string[] => [...new Set(texts.flatMap((text) => text || []))];
 
-function errorCondition({ labels }: Figure): string {
-  const { statusMessage = '', [EXCEPTION]: exception } = labels;
-  const ofStatus = equals('statusMessage', statusMessage);
-  return exception && exception !== statusMessage ? `${ofStatus} && ${equals(EXCEPTION, exception)}` : ofStatus;
+/** Lists the operations and pods of some counts. The most frequent ones come first. */
+export function placesOf(counts: Figure[], podField: string, namespaceField: string) {
+  const sorted = [...counts].sort((a, b) => b.value - a.value);
+  const podOf = ({ labels }: Figure) =>
+    labels[podField] && JSON.stringify({ name: labels[podField], namespace: labels[namespaceField] });
+  const pods: { name: string; namespace?: string }[] = distinct(sorted.map(podOf)).map((pod) => JSON.parse(pod));
+  return { operations: distinct(sorted.map(({ labels }) => labels.name)), pods };
 }
 
-/** Merges counts of failed spans by their texts. The most frequent errors, operations and pods come first. */
-export function errorsOf(counts: Figure[], podField: string, namespaceField: string): ErrorGroup[] {
-  const textsOf = ({ labels }: Figure) => distinct([labels.statusMessage, labels[EXCEPTION]]);
-  const sorted = [...counts].sort((a, b) => b.value - a.value);
-  const byText = grouped(sorted, (figure) => JSON.stringify([errorCondition(figure), textsOf(figure)]));
-  const errors = [...byText].map(([key, figures]) => {
-    const [condition, texts]: [string, string[]] = JSON.parse(key);
-    const operations = distinct(figures.map(({ labels }) => labels.name));
-    const podOf = ({ labels }: Figure) =>
-      labels[podField] && JSON.stringify({ name: labels[podField], namespace: labels[namespaceField] });
-    const pods = distinct(figures.map(podOf)).map((pod) => JSON.parse(pod));
-    return { texts, condition, count: sumOf(figures), operations, pods };
-  });
-  return errors.sort((a, b) => b.count - a.count);
+/** Names the other end of a call as the service graph does. The other values of the group follow. */
+export function peerNames({ labels }: Pick<Group, 'labels'>): string[] {
+  const [address, port] = PEER_ADDRESS_FIELDS.map((field) => labels[field]);
+  if (address) return [port ? `${address}:${port}` : address];
+  return distinct([SERVICE, ...PEER_NAME_FIELDS, ...DATABASE_FIELDS].map((field) => labels[field]));
 }

@@ -46,6 +46,10 @@ function finished(rates: (number | null)[], { timesMs, range }: Frame): (number 
   return (timesMs.at(-1) ?? 0) > range.endMs && total(before) > 0 ? [...before, null] : rates;
 }
 
+/** Returns the share of failed requests in each step. A step without requests is a gap. */
+export const errorShares = ({ rates = [], errorRates = [] }: Service): (number | null)[] =>
+  rates.map((rate, index) => (rate ? (errorRates[index] ?? 0) / rate : null));
+
 /** Returns the curve of a quantile. Steps without spans are gaps, and so are those with spans from outside the range. */
 export function quantileCurve({ series, timesMs, range }: Frame): (number | null)[] {
   const isInside = (index: number) =>

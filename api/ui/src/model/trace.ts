@@ -159,3 +159,18 @@ export const slowest = (spans: Span[]): Span | undefined =>
 /** Returns the failed spans, the deepest first. An error travels up, so the deepest span is nearest to the cause. */
 export const failures = (spans: Span[]): Span[] =>
   spans.filter((span) => span.failed).sort((a, b) => b.depth - a.depth || a.offsetNs - b.offsetNs);
+
+/** Takes the exceptions out of a span's events. Their events keep the time and the other attributes. */
+export function eventsOf({ wire }: Span) {
+  const all = (wire.events ?? []).map(({ name = '', timeUnixNano, attributes }) => {
+    const {
+      'exception.type': type,
+      'exception.message': message,
+      'exception.stacktrace': stack,
+      ...others
+    } = attributesOf(attributes);
+    const exception = { type: type ?? '', message: message ?? '', stack: stack ?? '' };
+    return { name, timeUnixNano, attributes: others, exception: type || message || stack ? exception : undefined };
+  });
+  return { exceptions: all.flatMap(({ exception }) => exception ?? []), events: all };
+}

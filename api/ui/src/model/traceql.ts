@@ -7,9 +7,12 @@ export type SearchForm = Record<(typeof FORM_FIELDS)[number], string>;
 
 export const SERVICE = 'resource.service.name';
 export const EXCEPTION = 'event.exception.message';
+export const EXCEPTION_TYPE = 'event.exception.type';
 export const FAILED = 'status = error';
-/** Attributes that name the other end of a call. */
-export const PEER_FIELDS = ['span.peer.service', 'span.db.system.name', 'span.db.system', 'span.server.address'];
+/** Attributes that name the other end of a call, in the order in which the service graph prefers them for a database. */
+export const PEER_NAME_FIELDS = ['span.peer.service', 'span.server.address'];
+export const PEER_ADDRESS_FIELDS = ['span.network.peer.address', 'span.network.peer.port'];
+export const DATABASE_FIELDS = ['span.db.namespace', 'span.db.name', 'span.db.system', 'span.db.system.name'];
 
 /** Longer values are matched by their start, so that a query fits into an address. */
 const VALUE_LENGTH_MAX = 300;
@@ -101,4 +104,17 @@ export function callQueries(service: string): Record<'callers' | 'callees' | 'pe
     callees: `${own} > ${others}`,
     peers: narrowed(own, '(kind = client || kind = producer) && span:childCount = 0'),
   };
+}
+
+/** Divides calls by the attributes that name their peers, because one query cannot group by all of them. */
+export function peerQueries(service: string): { query: string; fields: string[] }[] {
+  const { peers } = callQueries(service);
+  const isNamed = PEER_NAME_FIELDS.map((field) => `${field} != nil`).join(' || ');
+  const isUnnamed = PEER_NAME_FIELDS.map((field) => `${field} = nil`).join(' && ');
+  const [address] = PEER_ADDRESS_FIELDS;
+  return [
+    { query: narrowed(peers, `(${isNamed})`), fields: PEER_NAME_FIELDS },
+    { query: narrowed(peers, `${isUnnamed} && ${address} != nil`), fields: PEER_ADDRESS_FIELDS },
+    { query: narrowed(peers, `${isUnnamed} && ${address} = nil`), fields: DATABASE_FIELDS },
+  ];
 }

@@ -71,14 +71,14 @@ export function incidentTests(shop: Shop): void {
       await card(page, 'Traces').getByRole('link').first().click();
 
       const details = page.getByRole('complementary', { name: 'Details of the span' });
-      await sees(details.getByRole('alert'), ERROR);
+      await sees(details.getByRole('figure', { name: 'Exception' }), ERROR);
       await sees(details, POD);
       await link(page, '5 errors').click();
       await sees(details.getByRole('alert'), 'payment answered 500');
       await link(details, 'Close').click();
       await details.waitFor({ state: 'detached' });
       await link(page, '5 errors').click();
-      await sees(details.getByRole('alert'), ERROR);
+      await sees(details.getByRole('figure', { name: 'Exception' }), ERROR);
     }));
 
   it('opens the service graph on the failing service in a narrow window', () =>
@@ -104,12 +104,16 @@ export function incidentTests(shop: Shop): void {
       await page.getByText('Whole text').click();
       assert.equal(await card(page, 'Errors').locator('details p').innerText(), text);
       await link(card(page, 'Errors'), /^<b>/).click();
+      assert.equal(await card(page, 'Stack trace').locator('pre').innerText(), text);
+      await link(page, 'Show the traces').click();
       await sees(card(page, 'Traces'), /^1 trace$/);
       await link(page, 'Failed vs. good').click();
       await sees(page, 'The search has no good span to compare with.');
 
       await page.goto('ui/service?tenant=many&service=jobs');
-      for (const title of ['Operations', 'Errors']) await sees(card(page, title), 'The rarest are left out');
+      await sees(card(page, 'Operations'), 'The rarest are left out');
+      await link(card(page, 'Errors'), '2,001').waitFor();
+      await sees(card(page, 'Errors'), 'and at least 497 more');
     });
   });
 

@@ -148,7 +148,12 @@ async function checkHeadlines(page: Page, requests: RawSpan[]): Promise<void> {
 
 async function checkCurves(page: Page, requests: RawSpan[]): Promise<void> {
   await checkRates(page, 'Rate', new Map([['requests', requests]]));
-  await checkRates(page, 'Error rate', new Map([['errors', failed(requests)]]));
+  for (const place of PLACES) {
+    const { timeMs, values } = await tipAt(card(page, 'Error rate'), place);
+    const spans = inStep(requests, timeMs);
+    if (spans.length > 0) assertNear(values.get('failed'), errorShare(spans), 'the share of errors in a step');
+    else assert.equal(values.size, 0);
+  }
   for (const place of PLACES) {
     const { timeMs, values } = await tipAt(card(page, 'p95'), place);
     const spans = inStep(requests, timeMs);
@@ -170,8 +175,8 @@ async function checkGroups(page: Page, demo: Demo, name: string): Promise<void> 
   for (const [title, groups] of Object.entries(tables)) await assertGroups(card(page, title), groups);
   const errors = grouped(failed(demo.spans.filter(({ service }) => service === name)), ({ error = '' }) => error);
   assert.deepEqual(
-    (await cellsOf(card(page, 'Errors'))).map(([count, text]) => [text?.split('\n')[0], numberOf(count)]),
-    [...errors].map(([text, spans]) => [text, spans.length]),
+    (await cellsOf(card(page, 'Errors'))).map(([count, text]) => [text?.split('\n')[0], numberOf(count)]).sort(),
+    [...errors].map(([text, spans]) => [text, spans.length]).sort(),
   );
 }
 
@@ -295,6 +300,12 @@ export function servicesTests(shop: Shop): void {
       assert.deepEqual(
         differences,
         differences.toSorted((a, b) => b - a),
+      );
+      assert.deepEqual(
+        await card(page, 'Comparison')
+          .getByRole('heading', { name: /status|error/i })
+          .allInnerTexts(),
+        [],
       );
       await looksRight(page, 'comparison');
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { seconds } from '../../src/core/format';
-import { comparisonOf } from '../../src/model/comparison';
+import { comparisonOf, isOutcome } from '../../src/model/comparison';
 import { cellCondition, cellText, durationsOf, parseCell } from '../../src/model/durations';
-import { errorsOf, groupsOf, roundedDown } from '../../src/model/groups';
-import { EXCEPTION, equals, isField, narrowed, p95Query } from '../../src/model/traceql';
+import { groupsOf, peerNames, placesOf, roundedDown } from '../../src/model/groups';
+import { equals, isField, narrowed, p95Query } from '../../src/model/traceql';
 
 it('adds to a query before its hints, and outside of its strings and comments', () => {
   assert.equal(narrowed('{}', 'c'), '{ c }');
@@ -45,28 +45,36 @@ it('joins counts and quantiles, with failing groups first and a group for spans 
   assert.equal(groupsOf(['status'], [figure(1, { status: 'error' })], [])[0]?.condition, 'status = error');
 });
 
-it('merges errors by their texts, which may come from an exception', () => {
+it('lists the most frequent operations and pods first', () => {
   const counts = [
-    figure(4, { statusMessage: '', [EXCEPTION]: 'full', name: 'put' }),
-    figure(2, { statusMessage: 'late', name: 'get', pod: 'a' }),
-    figure(3, { statusMessage: 'late', [EXCEPTION]: 'late', name: 'get', pod: 'a', space: 'b' }),
+    figure(1, { name: 'put' }),
+    figure(2, { name: 'get', pod: 'a' }),
+    figure(3, { name: 'get', pod: 'a', space: 'b' }),
   ];
-  assert.deepEqual(errorsOf(counts, 'pod', 'space'), [
-    {
-      texts: ['late'],
-      condition: 'statusMessage = "late"',
-      count: 5,
-      operations: ['get'],
-      pods: [{ name: 'a', namespace: 'b' }, { name: 'a' }],
-    },
-    {
-      texts: ['full'],
-      condition: `statusMessage = "" && ${EXCEPTION} = "full"`,
-      count: 4,
-      operations: ['put'],
-      pods: [],
-    },
-  ]);
+  assert.deepEqual(placesOf(counts, 'pod', 'space'), {
+    operations: ['get', 'put'],
+    pods: [{ name: 'a', namespace: 'b' }, { name: 'a' }],
+  });
+});
+
+it('names a database as the service graph does', () => {
+  const names = (labels: Record<string, string>) => peerNames({ labels });
+  assert.deepEqual(names({ 'span.db.system': 'postgresql', 'span.db.name': 'shop' }), ['shop', 'postgresql']);
+  assert.deepEqual(names({ 'span.server.address': 'db-0', 'span.peer.service': 'orders' }), ['orders', 'db-0']);
+  assert.deepEqual(names({ 'span.network.peer.address': '::1', 'span.network.peer.port': '5432' }), ['::1:5432']);
+});
+
+it('knows outcomes by whole words', () => {
+  const outcomes = [
+    'status',
+    'statusMessage',
+    'span.http.status_code',
+    'span.error.type',
+    'span.grpc_code',
+    'span.code',
+  ];
+  const others = ['span.country_code', 'span.territory', 'span.code.function', 'resource.k8s.pod.name'];
+  assert.deepEqual([...outcomes, ...others].filter(isOutcome), outcomes);
 });
 
 it('sorts attributes by difference, and does not take a value that was left out for one that is absent', () => {

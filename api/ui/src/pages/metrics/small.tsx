@@ -1,6 +1,5 @@
 // A card with a small graph. Its query runs only while the card is in sight.
 import type { ComponentChildren } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
 import { hasNativeHistograms, queryRange } from '../../api/metrics';
 import { useMetadata } from '../../api/query-facts';
 import { cut, visible } from '../../core/format';
@@ -13,6 +12,7 @@ import { isQuantile, queryOf, type Recipe } from '../../model/recipe';
 import { unitOfQuery } from '../../model/units';
 import { Badge, Card, Result, Text } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
+import { useInSight } from '../../parts/use-in-sight';
 
 interface Props {
   title: string;
@@ -24,17 +24,6 @@ interface Props {
 
 const POINTS = 120;
 const SERIES_MAX = 10;
-
-function useInSight() {
-  const box = useRef<HTMLDivElement>(null);
-  const [isInSight, setInSight] = useState(false);
-  useEffect(() => {
-    const observer = new IntersectionObserver((entries) => setInSight(entries.at(-1)?.isIntersecting ?? false));
-    if (box.current) observer.observe(box.current);
-    return () => observer.disconnect();
-  }, []);
-  return { box, isInSight };
-}
 
 async function load(ask: Ask, asked: Recipe) {
   const run = async (recipe: Recipe) => {

@@ -1,67 +1,89 @@
-// The whole texts of a service's errors, with the operations and pods in which they occur.
+// A service's failed spans by the type and the pattern of their errors, with their operations and pods.
 import type { ComponentChildren } from 'preact';
+import { countErrors } from '../../api/error-counts';
 import { spanMetrics } from '../../api/traces';
 import { count } from '../../core/format';
+import { grouped } from '../../core/frame';
+import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
-import { type ErrorGroup, errorsOf } from '../../model/groups';
+import { type ErrorGroup, errorGroups, groupParams, occurrences, scopeOf, typeName } from '../../model/error-groups';
+import { searchQuery, silentSpansQuery } from '../../model/error-queries';
+import { placesOf } from '../../model/groups';
 import { type Links, namespaceField, podField } from '../../model/links';
-import { EXCEPTION, FAILED, narrowed, piped, spansOf } from '../../model/traceql';
-import { Card, Notice, Result, Text } from '../../parts/basics';
+import { piped } from '../../model/traceql';
+import { Card, Notices, Result, Text } from '../../parts/basics';
 import { type Column, Table } from '../../parts/table';
+import { useInSight } from '../../parts/use-in-sight';
+import { TOO_MANY_MESSAGES } from '../errors/figures';
 import { PodLinks } from './service-groups';
 
-const SERIES_MAX = 500;
+const PLACES_MAX = 500;
 const NAMES_SHOWN = 3;
 /** Longer texts, such as stack traces, are folded. */
 const TEXT_LENGTH_SHOWN = 600;
 
+const spansCount = ({ counts }: ErrorGroup): number => occurrences(counts).count;
+
+async function load(ask: Ask, service: string) {
+  const { tallies, incomplete, faults } = await countErrors(ask, ['spans', 'statuses'], { service, isFailed: true });
+  // A span is in only one of the two sources, so their groups stay apart.
+  const groups = [...grouped(tallies, ({ source }) => source).values()].flatMap(errorGroups);
+  return {
+    groups: groups.sort((a, b) => spansCount(b) - spansCount(a)),
+    faults,
+    isCut: incomplete.length > faults.length,
+  };
+}
+
+function queryOf(group: ErrorGroup): string {
+  if (group.counts.statuses && !group.pattern) return silentSpansQuery(group.service, typeName(group));
+  return searchQuery(group.counts.statuses ? 'statuses' : 'spans', { ...scopeOf(group), isFailed: true });
+}
+
+function textOf(group: ErrorGroup): string {
+  const type = typeName(group);
+  if (group.counts.statuses && type) return `HTTP ${type}`;
+  return [type, group.pattern && (group.text ?? group.pattern)].filter(Boolean).join(': ') || '(no message)';
+}
+
 export function Errors({ service, requests, links }: { service: string; requests: string; links?: Links }) {
   const { link } = useView();
-  const failed = narrowed(spansOf(service), FAILED);
-  const field = podField(links);
-  const spaceField = namespaceField(links);
-  const query = piped(
-    failed,
-    `count_over_time() by (statusMessage, ${EXCEPTION}, name, ${field}, ${spaceField}) | topk(${SERIES_MAX + 1})`,
-  );
-  const counts = useLoad([query], (ask) => spanMetrics(ask, query));
-  const error = ({ texts, condition, operations, pods }: ErrorGroup) => (
+  const loaded = useLoad([service], (ask) => load(ask, service));
+  const traces = (group: ErrorGroup) => link('ui/traces', { q: queryOf(group) });
+  const error = (group: ErrorGroup) => (
     <div class="error-group">
-      <Message text={texts.join('\n')} href={link('ui/traces', { q: narrowed(failed, condition) })} />
-      <div class="group-name dim">
-        <Names names={operations} />
-        <Names
-          names={pods.map(({ name }) => name)}
-          after={(pod, index) => (
-            <PodLinks links={links} service={service} pod={pod} namespace={pods[index]?.namespace} />
-          )}
-        />
-      </div>
+      <Message text={textOf(group)} href={group.counts.spans ? link('ui/errors', groupParams(group)) : traces(group)} />
+      <Places service={service} query={queryOf(group)} links={links} />
     </div>
   );
+  const spans = (group: ErrorGroup) => (
+    <a href={traces(group)} title="Show the traces">
+      {count(spansCount(group))}
+    </a>
+  );
   const columns: Column<ErrorGroup>[] = [
-    { name: 'Spans', look: 'number', cell: (group) => count(group.count) },
+    { name: 'Spans', look: 'number', cell: spans },
     { name: 'Error', look: 'wide', cell: error },
   ];
-  const compare = <a href={link('ui/traces', { q: requests, show: 'failed' })}>Compare failed with good</a>;
+  const tools = (
+    <>
+      {loaded.data?.groups[0] && (
+        <a href={link('ui/traces', { q: requests, show: 'failed' })}>Compare failed with good</a>
+      )}
+      <a href={link('ui/errors', { service })}>All exceptions</a>
+    </>
+  );
   return (
-    <Card title="Errors" tools={counts.data?.[0] && compare}>
-      <Result of={counts}>
-        {(found) => (
+    <Card title="Errors" tools={tools}>
+      <Result of={loaded}>
+        {({ groups, faults, isCut }) => (
           <>
-            {found.length > SERIES_MAX && (
-              <Notice tone="warn">
-                There are more than {SERIES_MAX} combinations of text, operation and pod. The rarest are left out.
-                Choose a shorter range.
-              </Notice>
+            <Notices tone="bad" texts={faults} />
+            <Notices tone="warn" texts={[isCut ? `${TOO_MANY_MESSAGES} Choose a shorter range.` : undefined]} />
+            {faults.length === 0 && (
+              <Table rows={groups} columns={columns} first={5} empty="No span has failed in this range." />
             )}
-            <Table
-              rows={errorsOf(found, field, spaceField)}
-              columns={columns}
-              first={5}
-              empty="No span has failed in this range."
-            />
           </>
         )}
       </Result>
@@ -73,7 +95,7 @@ function Message({ text, href }: { text: string; href: string }) {
   return (
     <>
       <a class="error-message" href={href}>
-        <Text value={text || '(no message)'} max={TEXT_LENGTH_SHOWN} />
+        <Text value={text} max={TEXT_LENGTH_SHOWN} />
       </a>
       {text.length > TEXT_LENGTH_SHOWN && (
         <details>
@@ -87,7 +109,43 @@ function Message({ text, href }: { text: string; href: string }) {
   );
 }
 
-function Names({ names, after }: { names: string[]; after?(name: string, index: number): ComponentChildren }) {
+/** The operations and pods of one row. A query for all rows would have a series for each message in each pod. */
+function Places({ service, query, links }: { service: string; query: string; links?: Links }) {
+  const { box, isInSight } = useInSight();
+  const field = podField(links);
+  const spaceField = namespaceField(links);
+  const counting = piped(query, `count_over_time() by (name, ${field}, ${spaceField}) | topk(${PLACES_MAX})`);
+  const {
+    data = [],
+    error,
+    loading,
+  } = useLoad([counting], (ask) => spanMetrics(ask, counting), { paused: !isInSight });
+  const { operations, pods } = placesOf(data, field, spaceField);
+  const isCut = data.length >= PLACES_MAX;
+  return (
+    <div ref={box} class="group-name dim" aria-busy={loading}>
+      {error && <Text value={error.message} />}
+      <Names names={operations} isCut={isCut} />
+      <Names
+        names={pods.map(({ name }) => name)}
+        isCut={isCut}
+        after={(pod, index) => (
+          <PodLinks links={links} service={service} pod={pod} namespace={pods[index]?.namespace} />
+        )}
+      />
+    </div>
+  );
+}
+
+function Names({
+  names,
+  isCut,
+  after,
+}: {
+  names: string[];
+  isCut: boolean;
+  after?(name: string, index: number): ComponentChildren;
+}) {
   return (
     <>
       {names.slice(0, NAMES_SHOWN).map((name, index) => (
@@ -98,7 +156,12 @@ function Names({ names, after }: { names: string[]; after?(name: string, index: 
           {after?.(name, index)}
         </span>
       ))}
-      {names.length > NAMES_SHOWN && <span>and {names.length - NAMES_SHOWN} more</span>}
+      {names.length > NAMES_SHOWN && (
+        <span>
+          and {isCut && 'at least '}
+          {names.length - NAMES_SHOWN} more
+        </span>
+      )}
     </>
   );
 }

@@ -3,9 +3,9 @@ import { spanGroups } from '../../api/span-figures';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
-import { type Group, worstFirst } from '../../model/groups';
+import { type Group, peerNames, worstFirst } from '../../model/groups';
 import { type Links, namespaceField, type Origin, podField, podLogsQuery } from '../../model/links';
-import { callQueries, PEER_FIELDS, SERVICE } from '../../model/traceql';
+import { callQueries, peerQueries, SERVICE } from '../../model/traceql';
 import { Card, Empty, Result, Text } from '../../parts/basics';
 import { GroupTable } from '../traces/group-table';
 
@@ -52,7 +52,7 @@ export function Pods({ service, requests, links }: { service: string; requests: 
             <GroupTable
               {...found}
               titles={['Pod', 'Requests']}
-              nameField={field}
+              namesOf={({ labels }) => [labels[field] ?? '']}
               queryOf={() => requests}
               moreLinks={podLinks}
             />
@@ -66,8 +66,12 @@ export function Pods({ service, requests, links }: { service: string; requests: 
 }
 
 async function loadCallees(ask: Ask, service: string) {
-  const { callees, peers } = callQueries(service);
-  const parts = await Promise.all([spanGroups(ask, callees, [SERVICE]), spanGroups(ask, peers, PEER_FIELDS)]);
+  const load = async ({ query, fields }: { query: string; fields: string[] }) => {
+    const { groups, isCut } = await spanGroups(ask, query, fields);
+    return { groups: groups.map((group) => ({ ...group, query })), isCut };
+  };
+  const services = { query: callQueries(service).callees, fields: [SERVICE] };
+  const parts = await Promise.all([services, ...peerQueries(service)].map(load));
   return { groups: parts.flatMap(({ groups }) => groups).sort(worstFirst), isCut: parts.some(({ isCut }) => isCut) };
 }
 
@@ -98,7 +102,8 @@ export function Calls({ service }: { service: string }) {
             <GroupTable
               {...found}
               titles={['Service or peer', 'Calls']}
-              queryOf={({ labels }) => (SERVICE in labels ? queries.callees : queries.peers)}
+              namesOf={peerNames}
+              queryOf={({ query }) => query}
               pageOf={pageOf}
               empty="This service has made no call in this range."
             />

@@ -11,7 +11,7 @@ import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
 import { useParam, useView } from '../../core/view';
 import { SERVICE_NAME, serviceLogsQuery } from '../../model/links';
-import { quantileCurve, servicesOf } from '../../model/services';
+import { errorShares, quantileCurve, servicesOf } from '../../model/services';
 import { narrowed, p95Query, piped, spansOf } from '../../model/traceql';
 import { Card, Empty, Notice, Notices, Result, Text } from '../../parts/basics';
 import { Chart } from '../../parts/chart';
@@ -40,11 +40,7 @@ async function loadFigures(ask: Ask, spans: string) {
     service,
     requests,
     rates: frame('requests', colorAt(0), service.rates),
-    errors: frame(
-      'errors',
-      RED,
-      service.errorRates?.map((rate) => rate ?? 0),
-    ),
+    errors: frame('failed', RED, errorShares(service)),
     p95: frame('p95', colorAt(3), quantileCurve(p95)),
     maxSeconds: max?.value ?? 0,
   };
@@ -89,7 +85,7 @@ function ServiceView({ name }: { name: string }) {
               <Curve title="Rate" query={piped(found.requests, 'rate()')} frame={found.rates} unit="rate">
                 {inUnit(found.service.perSecond ?? 0, 'rate')}
               </Curve>
-              <Curve title="Error rate" query={piped(found.requests, 'rate()')} frame={found.errors} unit="rate">
+              <Curve title="Error rate" query={piped(found.requests, 'rate()')} frame={found.errors} unit="share">
                 <ErrorShare share={found.service.errorShare} />
               </Curve>
               <Curve title="p95" query={p95Query(found.requests)} frame={found.p95} unit="seconds">
@@ -137,7 +133,7 @@ function Curve({
     <Card title={title} tools={<strong>{children}</strong>}>
       <Chart frame={frame} label={title} subject={{ service }} unit={unit} height={130} />
       <div class="tools small">
-        <AlertOnQuery language="traceql" query={query} isErrorShare={title === 'Error rate'} />
+        <AlertOnQuery language="traceql" query={query} isErrorShare={unit === 'share'} />
       </div>
     </Card>
   );

@@ -5,7 +5,7 @@ import { here } from '../../core/address';
 import { counted, inUnit, seconds, visible } from '../../core/format';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { type ComparedField, comparisonOf, type Share } from '../../model/comparison';
+import { type ComparedField, comparisonOf, isDuration, isOutcome, type Share } from '../../model/comparison';
 import { equals, FAILED, narrowed, piped } from '../../model/traceql';
 import { Card, Empty, Meter, Result, Text, type Tone } from '../../parts/basics';
 import { Paged } from '../../parts/table';
@@ -25,9 +25,8 @@ async function load(ask: Ask, { query, selection }: Props) {
   const slow = selection === 'slow' ? await slowSpans(ask, query) : undefined;
   const stage = `compare({ ${slow?.condition ?? FAILED} }, ${VALUES_ASKED})`;
   const { spans, fields } = comparisonOf(await spanMetrics(ask, piped(query, stage)));
-  const telling = fields.filter(
-    ({ field, difference }) => difference >= DIFFERENCE_MIN && (slow || field !== 'status'),
-  );
+  const isNoNews = slow ? isDuration : isOutcome;
+  const telling = fields.filter(({ field, difference }) => difference >= DIFFERENCE_MIN && !isNoNews(field));
   return { spans, fields: telling, slow };
 }
 
@@ -49,6 +48,7 @@ export function Comparison(props: Props) {
               {fields.length > 0
                 ? 'The attributes that differ most come first.'
                 : 'No attribute differs by 1 % or more.'}
+              {!slow && ' Outcomes, such as status codes and error messages, are left out.'}
             </p>
             <div class="compared">
               <Paged items={fields}>{(field) => <FieldCard key={field.field} {...props} {...field} />}</Paged>

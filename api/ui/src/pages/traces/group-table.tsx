@@ -16,15 +16,15 @@ export function ErrorShare({ share = 0 }: { share?: number }) {
   return <Badge tone={share >= FAILING_SHARE ? 'bad' : 'warn'}>{inUnit(share, 'share')}</Badge>;
 }
 
-interface Props {
-  groups: Group[];
+interface Props<G> {
+  groups: G[];
   isCut: boolean;
   /** Titles of the columns for the name and the count. */
   titles: [name: string, count: string];
-  /** The field that names a group. By default, all fields do. */
-  nameField?: string;
+  /** Returns the name of a group, and then its details. By default, these are the values of its fields. */
+  namesOf?(group: Group): string[];
   /** Returns the query whose spans were grouped. */
-  queryOf(group: Group): string;
+  queryOf(group: G): string;
   /** Returns the page of a group that has one. Other names lead to their traces. */
   pageOf?(group: Group): string | undefined;
   moreLinks?(group: Group): ComponentChildren;
@@ -32,27 +32,42 @@ interface Props {
   first?: number;
 }
 
-export function GroupTable({ groups, isCut, titles, nameField, queryOf, pageOf, moreLinks, empty, first = 8 }: Props) {
+export function GroupTable<G extends Group>({
+  groups,
+  isCut,
+  titles,
+  namesOf = ({ labels }) => Object.values(labels),
+  queryOf,
+  pageOf,
+  moreLinks,
+  empty,
+  first = 8,
+}: Props<G>) {
   const { link } = useView();
-  const traces = (group: Group, ...more: string[]) =>
+  const traces = (group: G, ...more: string[]) =>
     link('ui/traces', { q: narrowed(queryOf(group), [group.condition, ...more].join(' && ')) });
-  const name = (group: Group) => (
-    <span class="group-name">
-      <a class="strong" href={pageOf?.(group) ?? traces(group)}>
-        <Text
-          value={(nameField ? group.labels[nameField] : Object.values(group.labels).join(' ')) || '(no value)'}
-          max={200}
-        />
-      </a>
-      {moreLinks?.(group)}
-    </span>
-  );
-  const spans = (group: Group) => (
+  const name = (group: G) => {
+    const [title, ...details] = namesOf(group);
+    return (
+      <span class="group-name">
+        <a class="strong" href={pageOf?.(group) ?? traces(group)}>
+          <Text value={title || '(no value)'} max={200} />
+        </a>
+        {details.length > 0 && (
+          <span class="dim">
+            <Text value={details.join(' ')} max={200} />
+          </span>
+        )}
+        {moreLinks?.(group)}
+      </span>
+    );
+  };
+  const spans = (group: G) => (
     <a href={traces(group)} title="Show the traces">
       {count(group.count)}
     </a>
   );
-  const errors = (group: Group) =>
+  const errors = (group: G) =>
     group.failed === 0 ? (
       <ErrorShare />
     ) : (
@@ -60,7 +75,7 @@ export function GroupTable({ groups, isCut, titles, nameField, queryOf, pageOf, 
         <ErrorShare share={group.failed / group.count} />
       </a>
     );
-  const columns: Column<Group>[] = [
+  const columns: Column<G>[] = [
     { name: titles[0], look: 'wide', cell: name },
     { name: titles[1], look: 'number', cell: spans },
     { name: 'Errors', look: 'number', cell: errors },

@@ -4,8 +4,9 @@ import { seconds } from '../../core/format';
 import { useView } from '../../core/view';
 import { type Links, originOfSpan } from '../../model/links';
 import { attributesOf, hexOf } from '../../model/otlp';
-import type { Span, Trace } from '../../model/trace';
+import { eventsOf, type Span, type Trace } from '../../model/trace';
 import { Notices, Pairs, Text } from '../../parts/basics';
+import { Exception } from '../../parts/exception';
 import { RelatedLinks } from '../../parts/related';
 import { SidePanel } from '../../parts/side';
 
@@ -28,6 +29,12 @@ export function SpanDetails({
   const startMs = trace.range.startMs + Math.floor(span.offsetNs / 1e6);
   const range = { startMs, endMs: startMs + Math.ceil(Math.max(0, span.durationNs) / 1e6) };
   const since = (timeNs = trace.startNs) => seconds(Number(BigInt(timeNs) - BigInt(trace.startNs)) / 1e9);
+  const { exceptions, events } = eventsOf(span);
+  const status = wire.status?.message ?? '';
+  // Libraries copy the message of an exception into the status, with or without its type.
+  const isStatusShown = exceptions.some(({ type, message }) =>
+    ['', type, message, `${type}: ${message}`].includes(status),
+  );
   const facts = {
     service: span.service,
     duration: `${seconds(span.durationNs / 1e9)}, ${seconds(span.selfNs / 1e9)} on its own`,
@@ -43,9 +50,12 @@ export function SpanDetails({
       title={<Text value={span.name} max={200} />}
       closeHref={here({ span: NO_SPAN })}
     >
+      {exceptions.map((exception, index) => (
+        <Exception key={index} {...exception} />
+      ))}
       <Notices
         tone="bad"
-        texts={[span.failed ? wire.status?.message || 'The span has the status error.' : undefined]}
+        texts={[span.failed && !isStatusShown ? status || 'The span has the status error.' : undefined]}
       />
       <Notices tone="warn" texts={span.faults} />
       <div class="tools small">
@@ -68,12 +78,12 @@ export function SpanDetails({
           <Pairs labels={attributesOf(wire.attributes)} />
         </>
       )}
-      {wire.events?.map((event, index) => (
+      {events.map((event, index) => (
         <div key={index}>
           <h3>
-            Event at {since(event.timeUnixNano)}: <Text value={event.name ?? ''} />
+            Event at {since(event.timeUnixNano)}: <Text value={event.name} />
           </h3>
-          <Pairs labels={attributesOf(event.attributes)} />
+          <Pairs labels={event.attributes} />
         </div>
       ))}
       {wire.links && <h3>Linked traces</h3>}

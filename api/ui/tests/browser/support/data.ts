@@ -16,7 +16,7 @@ export interface TestSpan {
 
 export const nsAgo = (agoMs: number): bigint => BigInt(Date.now() - agoMs) * 1_000_000n;
 
-const attributes = (labels: Labels) =>
+export const attributes = (labels: Labels) =>
   Object.entries(labels).map(([key, stringValue]) => ({ key, value: { stringValue } }));
 
 export function post(node: Receiver, tenant: string, path: string, document: object): Promise<Response> {
@@ -25,7 +25,7 @@ export function post(node: Receiver, tenant: string, path: string, document: obj
 }
 
 /** Repeats a request as an agent does, because a busy node may ask for that. */
-async function store(node: Receiver, tenant: string, path: string, document: object): Promise<void> {
+export async function store(node: Receiver, tenant: string, path: string, document: object): Promise<void> {
   await until(`${path} to take data`, async () => {
     const response = await post(node, tenant, path, document);
     if (!response.ok) throw new Error(await response.text());

@@ -1,0 +1,70 @@
+// The newest exceptions of one group, with their stack traces.
+import type { Ask } from '../core/http';
+import { msOfNs } from '../core/range';
+import { type Counts, type GroupKey, scopeOf } from '../model/error-groups';
+import { type Source, searchQuery } from '../model/error-queries';
+import { labelsOf } from '../model/line';
+import { traceIdIn } from '../model/links';
+import { EXCEPTION, EXCEPTION_TYPE } from '../model/traceql';
+import { EXCEPTION_SOURCES } from './error-counts';
+import { queryLines } from './logs';
+import { searchSpans } from './traces';
+
+export interface Example {
+  timeMs: number;
+  type: string;
+  message: string;
+  stack: string;
+  /** The pod, or else the host. */
+  place: string;
+  traceId?: string;
+  span?: { id?: string; name: string };
+  line?: { id: string; query: string };
+}
+
+const EXAMPLES = 8;
+const SPAN_FIELDS = [
+  EXCEPTION_TYPE,
+  EXCEPTION,
+  'event.exception.stacktrace',
+  'resource.k8s.pod.name',
+  'resource.host.name',
+];
+
+async function ofSpans(ask: Ask, query: string): Promise<Example[]> {
+  const hits = await searchSpans(ask, query, SPAN_FIELDS, EXAMPLES);
+  return hits.map(({ startMs, traceId, id, name = '', attributes }) => ({
+    timeMs: startMs,
+    type: attributes['exception.type'] ?? '',
+    message: attributes['exception.message'] ?? '',
+    stack: attributes['exception.stacktrace'] ?? '',
+    place: attributes['k8s.pod.name'] ?? attributes['host.name'] ?? '',
+    traceId,
+    span: { id, name },
+  }));
+}
+
+async function ofLines(ask: Ask, query: string): Promise<Example[]> {
+  const lines = await queryLines(ask, { query, limit: EXAMPLES });
+  return lines.map((line) => {
+    const labels = labelsOf(line);
+    return {
+      timeMs: msOfNs(line.timeNs),
+      type: labels.exception_type ?? '',
+      message: labels.exception_message?.trimEnd() ?? '',
+      stack: labels.exception_stacktrace ?? '',
+      place: labels.k8s_pod_name ?? labels.pod ?? labels.host_name ?? labels.host ?? '',
+      traceId: traceIdIn(labels, undefined),
+      line: { id: line.id, query },
+    };
+  });
+}
+
+/** Returns a list for each source that has the group. That of spans comes first. */
+export function groupExamples(ask: Ask, key: GroupKey, counts: Counts): Promise<Example[][]> {
+  const load = async (source: Source) => {
+    const examples = await (source === 'spans' ? ofSpans : ofLines)(ask, searchQuery(source, scopeOf(key)));
+    return examples.sort((a, b) => b.timeMs - a.timeMs);
+  };
+  return Promise.all(EXCEPTION_SOURCES.filter((source) => counts[source]).map(load));
+}
