@@ -2,6 +2,7 @@
 import { useLinks } from '../api/links';
 import { useView } from '../core/view';
 import { type Language, partnersOf } from '../model/across';
+import { podNoun } from '../model/links';
 
 export function Partners({ language, query, labels }: { language: Language; query: string; labels?: string[] }) {
   const { link } = useView();
@@ -10,7 +11,7 @@ export function Partners({ language, query, labels }: { language: Language; quer
     <>
       {(links ? partnersOf(links, language, query, labels) : []).map(({ name, path, params }) => (
         <a key={name} class="button" href={link(path, params)}>
-          {name}
+          {links && podNoun(links) === 'host' ? name.replace('pods', 'hosts') : name}
         </a>
       ))}
     </>

@@ -13,7 +13,7 @@ export const linesAt = (range: Range) => ({ ...textOf(widened(range, LINES_MARGI
 
 export function RelatedLinks({ links, origin, range }: { links: Links; origin: Origin; range: Range }) {
   const { link } = useView();
-  const { service, pod, namespace } = origin;
+  const { service, pod, host, namespace } = origin;
   const podLines = podLogsQuery(links, origin);
   const wide = widened(range, METRICS_MARGIN_MS);
   const endMs = Math.max(range.endMs, Math.min(wide.endMs, nowMs()));
@@ -22,12 +22,17 @@ export function RelatedLinks({ links, origin, range }: { links: Links; origin: O
     <>
       {podLines && (
         <a class="button" href={link('ui/logs', { q: podLines, ...linesAt(range) })}>
-          Logs of the pod
+          Logs of the {pod ? 'pod' : 'host'}
         </a>
       )}
       {pod && links.pod.metrics.length > 0 && (
         <a class="button" href={link('ui/metrics', { pod, ...around })}>
           Metrics of the pod
+        </a>
+      )}
+      {host && links.service.metrics.length + links.pod.metrics.length > 0 && (
+        <a class="button" href={link('ui/metrics', { host, ...around, namespace: '' })}>
+          Metrics of the host
         </a>
       )}
       {service && links.service.metrics.length > 0 && (

@@ -1,7 +1,9 @@
 // A table that shows its first rows, and more on request.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { here } from '../core/address';
 import { count } from '../core/format';
+import { useParam } from '../core/view';
 import { Empty } from './basics';
 
 export interface Column<T> {
@@ -9,11 +11,17 @@ export interface Column<T> {
   cell(row: T): ComponentChildren;
   /** `number` aligns to the right. `wide` may break within words. `minor` is hidden on narrow screens. */
   look?: 'number' | 'wide' | 'minor' | 'number minor';
+  /** The address that sorts by this column, and the present order if the rows are sorted by it. */
+  sort?: { href: string; order?: 'ascending' | 'descending' };
 }
 
-interface Props<T> {
+export interface SortedColumn<T> extends Column<T> {
+  value(row: T): string | number | undefined;
+}
+
+interface Props<T, C = Column<T>> {
   rows: T[];
-  columns: Column<T>[];
+  columns: C[];
   empty?: ComponentChildren;
   first?: number;
   keyOf?(row: T): string;
@@ -30,9 +38,15 @@ export function Table<T>({ rows, columns, empty = 'None.', first = 100, keyOf }:
       <table>
         <thead>
           <tr>
-            {columns.map(({ name, look }) => (
-              <th key={name} scope="col" class={look}>
-                {name}
+            {columns.map(({ name, look, sort }) => (
+              <th key={name} scope="col" class={look} aria-sort={sort?.order}>
+                {sort ? (
+                  <a class="sort" href={sort.href}>
+                    {name}
+                  </a>
+                ) : (
+                  name
+                )}
               </th>
             ))}
           </tr>
@@ -52,6 +66,31 @@ export function Table<T>({ rows, columns, empty = 'None.', first = 100, keyOf }:
       <More hidden={rows.length - shown} onClick={() => setShown(shown + MORE)} />
     </div>
   );
+}
+
+const BY_TEXT = new Intl.Collator('en', { numeric: true });
+
+/**
+ * A table that a click on a title sorts. The parameter `sort` names the column, with a minus for the largest first.
+ * Rows without a value come last in both orders.
+ */
+export function SortedTable<T>({ rows, columns, ...others }: Props<T, SortedColumn<T>>) {
+  const asked = useParam('sort');
+  const idOf = ({ name }: Column<T>) => name.toLowerCase().replace(/\W+/g, '-');
+  const sign = asked.startsWith('-') ? -1 : 1;
+  const chosen = columns.find((column) => idOf(column) === asked.replace(/^-/, ''));
+  const compare = (first: T, second: T) => {
+    const [a, b] = [chosen?.value(first), chosen?.value(second)];
+    if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
+    return sign * (typeof a === 'string' ? BY_TEXT.compare(a, String(b)) : a - Number(b));
+  };
+  const titled = columns.map((column): Column<T> => {
+    const nextDescends = column === chosen ? sign > 0 : column.look?.startsWith('number');
+    const href = here({ sort: `${nextDescends ? '-' : ''}${idOf(column)}` });
+    const order = sign > 0 ? 'ascending' : 'descending';
+    return { ...column, sort: { href, order: column === chosen ? order : undefined } };
+  });
+  return <Table {...others} rows={chosen ? [...rows].sort(compare) : rows} columns={titled} />;
 }
 
 export function More({ hidden, onClick }: { hidden: number; onClick: () => void }) {

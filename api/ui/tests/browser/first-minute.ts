@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { after, before, it } from 'node:test';
 import { button, card, link, looksRight, sees, seesCurve, visit } from './support/browser';
 import { nsAgo, post } from './support/data';
-import { devNode, type Node, run } from './support/nodes';
+import { nodeExporter, scraped } from './support/fleet';
+import { devNode, type Node, run, until } from './support/nodes';
 import { addressOf } from './support/proxy';
+import { remoteWrite } from './support/remote-write';
 
 export function firstMinuteTests(): void {
   let node: Node;
@@ -50,5 +52,32 @@ export function firstMinuteTests(): void {
       await link(page, 'Send data and addresses').click();
       await sees(card(page, 'Addresses'), `${base}/api/v1/write`);
     });
+  });
+
+  it('shows targets and hosts on Home to a token that reads only one tenant', async () => {
+    const timing = { endMs: Date.now(), intervalS: 15, lengthS: 300 };
+    const host = { name: 'web-1', cpu: 0.25, memory: 0.5, disk: 0.75, received: 1000 };
+    await remoteWrite(node, 'team', [
+      ...nodeExporter(timing, { job: 'node', instance: 'web-1:9100' }, host),
+      scraped(timing, { job: 'mysql', instance: 'db-1:9104' })('up', {}, 0),
+    ]);
+    const reader = { name: 'reader', scopes: ['read'], tenants: ['team'] };
+    const { token } = await node.admin<{ token: string }>('tokens', reader);
+    await node.admin('tokens', { name: 'operator', scopes: ['admin'] });
+    await node.set({ 'access.mode': 'required' });
+    await until('the node to ask for tokens', async () => (await fetch(`${node.url}/api/v1/labels`)).status === 401);
+    await visit(
+      addressOf(node),
+      async (page) => {
+        await page.goto('');
+        await page.getByLabel('Token').fill(token);
+        await button(page, 'Sign in').click();
+        await sees(card(page, 'Targets that are down'), 'db-1:9104');
+        for (const text of ['web-1', '25 %', '50 %', '75 %']) await sees(card(page, 'Hosts'), text);
+        assert.deepEqual(await card(page, 'Jobs').locator('tbody a.strong').allInnerTexts(), ['mysql', 'node']);
+        assert.equal(await page.getByRole('alert').count(), 0);
+      },
+      { failures: /status of 401/ },
+    );
   });
 }

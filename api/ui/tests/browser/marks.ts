@@ -1,9 +1,12 @@
 // Measures the speed marks and prints them as a table: `TRINE_MARKS=1 .ci/browser`. A missed mark does not fail.
+// `TRINE_ONLY` selects some of the functions at the end by their names.
 import type { Page } from 'playwright-core';
 import { nodeCard } from './cluster';
 import { address, card, closeBrowser, launched, loadedBytes, sees, seesCurve, visit } from './support/browser';
 import { numbered, pushGauge, pushLargeTrace, pushLines } from './support/data';
+import { cadvisor, kubeletOfHost, kubeState, MIB, nodeExporter } from './support/fleet';
 import { devNode, type Node, startCluster, startNode, until } from './support/nodes';
+import { remoteWrite } from './support/remote-write';
 
 const RUNS = 5;
 const TRACE_ID = 'a7'.repeat(16);
@@ -104,6 +107,43 @@ async function largeAnswers(): Promise<void> {
   await node.kill();
 }
 
+/** A cluster of 100 hosts with 50 pods each, which has been scraped once a minute for the whole default range. */
+async function manyPods(): Promise<void> {
+  const node = await startNode([]);
+  const timing = { endMs: Date.now(), intervalS: 60, lengthS: 1800 };
+  const cluster = { cluster: 'eu' };
+  for (let index = 0; index < 100; index += 1) {
+    const host = { name: `worker-${index}`, cpu: index / 101, memory: 0.5, disk: 0.4, received: 1e6 };
+    const pods = Array.from({ length: 50 }, (_, slot) => ({
+      ...{ name: `app-${slot}-${index}`, namespace: `team-${slot}`, node: host.name, containers: ['app'] },
+      ...{ cores: (index + slot + 1) / 1000, bytes: (slot + 20) * MIB, received: 1000 * index, restarts: slot % 3 },
+    }));
+    await remoteWrite(node, 'default', [
+      ...nodeExporter(timing, { ...cluster, job: 'node-exporter', instance: host.name }, host),
+      ...kubeletOfHost(timing, cluster, host),
+      ...pods.flatMap((pod) => [...cadvisor(timing, cluster, pod), ...kubeState(timing, cluster, pod)]),
+    ]);
+  }
+  const cases = [
+    ['the first rows of 5,000 pods', { tab: 'pods' }, '[aria-label="Pods"] tbody tr', '5,000 pods', '2 s'],
+    ['all columns of 5,000 pods', { tab: 'pods' }, '[aria-busy="false"] tbody tr', '5,000 pods', 'none'],
+    ['the first rows of their 100 hosts', {}, '[aria-label="Hosts"] tbody tr', '100 hosts', '2 s'],
+  ] as const;
+  for (const [what, params, drawn, title, mark] of cases) {
+    await visit(node.url, async (page) => {
+      const path = address('ui/hosts', { tenant: 'default', to: String(timing.endMs), ...params });
+      const timesMs: number[] = [];
+      for (let run = 0; run < RUNS; run += 1) {
+        timesMs.push(await drawnMs(page, path, drawn));
+        await sees(page.locator('[aria-busy="false"]'), title);
+      }
+      const [, , medianMs = 0, , maxMs = 0] = timesMs.sort((a, b) => a - b);
+      report(`${what}, median and max of ${RUNS} loads`, `${inSeconds(medianMs)}, ${inSeconds(maxMs)}`, mark);
+    });
+  }
+  await node.kill();
+}
+
 async function killedNode(): Promise<void> {
   const nodes = await startCluster(4, () => []);
   const [first, , , last] = nodes as [Node, Node, Node, Node];
@@ -123,7 +163,6 @@ async function killedNode(): Promise<void> {
 }
 
 console.log('| case | measured | mark |\n|---|---:|---:|');
-await firstCurve();
-await largeAnswers();
-await killedNode();
+for (const measure of [firstCurve, largeAnswers, manyPods, killedNode])
+  if (new RegExp(process.env.TRINE_ONLY ?? '').test(measure.name)) await measure();
 await closeBrowser();

@@ -6,6 +6,7 @@ import {
   type Links,
   metricMatchers,
   originOfLabels,
+  originOfSpan,
   podLogsQuery,
   traceIdIn,
   traceLogsQuery,
@@ -54,6 +55,19 @@ it('leads from the labels of a line to the metrics of its pod and its service', 
   assert.deepEqual(origin, ORIGIN);
   assert.deepEqual(metricMatchers(PROMTAIL, origin), [['pod="p-0"', 'namespace=~"shop|"']]);
   assert.deepEqual(metricMatchers(PROMTAIL, { service: 'a.b' }), [['job=~"(.*/)?(a\\\\.b)"']]);
+});
+
+it('calls a host a host, unless a label for pods has its name', () => {
+  const pod = { ...match(label('host_name', { stream: false })), span_attribute: 'host.name' };
+  const resource = { 'service.name': 'a', 'host.name': 'h' };
+  const origin = originOfSpan({ ...OTLP, pod }, resource);
+  assert.deepEqual([origin.host, origin.pod], ['h', undefined]);
+  assert.equal(podLogsQuery({ ...OTLP, pod }, origin), '{service_name="a"} | host_name="h"');
+  assert.deepEqual(metricMatchers({ ...OTLP, pod }, origin), [['host_name="h"']]);
+  assert.equal(originOfSpan({ ...OTLP, pod: { ...pod, metrics: [label('pod')] } }, resource).pod, 'h');
+  // Other programs of this tenant run in pods.
+  assert.equal(originOfSpan(OTLP, resource).host, 'h');
+  assert.equal(podLogsQuery(OTLP, origin), undefined);
 });
 
 it('finds the id of a trace in fields and in text', () => {

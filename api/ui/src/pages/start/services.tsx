@@ -7,13 +7,13 @@ import { colorAt, GREY, RED } from '../../core/colors';
 import { bytes, inUnit, seconds, type Unit } from '../../core/format';
 import type { Frame } from '../../core/frame';
 import type { Ask } from '../../core/http';
-import { useLoad } from '../../core/load';
+import { type Loaded, useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
 import { useView } from '../../core/view';
 import { SERVICE_NAME } from '../../model/links';
 import { type Service, servicesOf } from '../../model/services';
 import type { Subject } from '../../model/subject';
-import { Card, Notices, Text } from '../../parts/basics';
+import { Card, Text } from '../../parts/basics';
 import { Chart, Legend, Sparkline } from '../../parts/chart';
 import { Filter, useFilter } from '../../parts/forms';
 import { type Column, Table } from '../../parts/table';
@@ -76,58 +76,77 @@ function columnsOf(hrefOf: (service: string) => string): Column<Service>[] {
   ];
 }
 
-export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: boolean }) {
-  const { link } = useView();
-  const matches = useFilter('find');
+interface Found {
+  services: Service[];
+  /** The grids of the curves, for the signals that the range has. */
+  rates?: Frame;
+  volume?: Frame;
+  streams: string;
+  /** Whether a limit has refused to count the spans. The graph of services then shows its estimates. */
+  lacksSpans: boolean;
+}
+
+export function useServices(hasSpans: boolean, hasLines: boolean): Loaded<Found> {
   const label = useLinks().data?.service.logs.find(({ stream }) => stream) ?? SERVICE_NAME;
   const spans = useLoad([], (ask) => serviceFigures(ask, '{ }'), { skip: !hasSpans });
   const streams = `{${label.label}=~".+"}`;
   const loadVolume = (ask: Ask) => volumeBy(ask, label.label, streams, stepMsOf(ask.range, POINTS));
   const volume = useLoad([label.label], loadVolume, { skip: !hasLines });
   const services = useMemo(() => servicesOf(spans.data, volume.data, label), [spans.data, volume.data]);
-  const isLoading = spans.loading || volume.loading;
+  const rates = services.some(({ perSecond }) => perSecond !== undefined) ? spans.data?.rates : undefined;
   // Rows would change their order under the pointer if the lines came before the spans.
-  const rows = spans.loading && !spans.data ? [] : services.filter(({ name }) => matches(name));
+  const isEarly = (spans.loading && !spans.data) || (volume.loading && services.length === 0);
+  return {
+    data: isEarly ? undefined : { services, rates, volume: volume.data, streams, lacksSpans: !!spans.error },
+    error: spans.error ?? volume.error,
+    loading: spans.loading || volume.loading,
+  };
+}
+
+export function Services({ services, rates, volume, streams, lacksSpans }: Found) {
+  const { link } = useView();
+  const matches = useFilter('find');
   return (
     <>
-      <Card title="Services" tools={<Filter parameter="find" label="Filter services" />}>
-        <Notices tone="bad" texts={[spans.error?.message, volume.error?.message]} />
-        <Table
-          rows={rows}
-          keyOf={({ name }) => name}
-          columns={columnsOf((service) => link('ui/service', { service }))}
-          first={20}
-          empty={isLoading ? 'Loading…' : 'No service has spans or logs in this range.'}
-        />
-      </Card>
-      {(spans.data || spans.error) && <GraphOfServices services={spans.data && services} />}
+      {services.length > 0 && (
+        <Card title="Services" tools={<Filter parameter="find" label="Filter services" />}>
+          <Table
+            rows={services.filter(({ name }) => matches(name))}
+            keyOf={({ name }) => name}
+            columns={columnsOf((service) => link('ui/service', { service }))}
+            first={20}
+            empty="No service matches the filter."
+          />
+        </Card>
+      )}
+      {(rates || lacksSpans) && <GraphOfServices services={rates && services} />}
       <div class="charts pair">
-        {spans.data && (
+        {rates && (
           <Curves
             title="Requests"
             subject={{ traceql: '{ }' }}
             unit="rate"
-            grid={spans.data.rates}
+            grid={rates}
             services={services}
             field="rates"
           />
         )}
-        {spans.data && (
+        {rates && (
           <Curves
             title="Error rate"
             subject={{ traceql: '{ status = error }' }}
             unit="rate"
-            grid={spans.data.rates}
+            grid={rates}
             services={services}
             field="errorRates"
           />
         )}
-        {!hasSpans && volume.data && (
+        {!rates && volume && (
           <Curves
             title="Log volume"
             subject={{ logql: streams }}
             unit="bytes"
-            grid={volume.data}
+            grid={volume}
             services={services}
             field="volumes"
           />
@@ -158,6 +177,7 @@ function Curves({ title, subject, unit, grid, services, field }: CurvesProps) {
     }));
     return { ...grid, series: series.filter(({ values }) => values.some((value) => value)) };
   }, [grid, services]);
+  if (frame.series.length === 0) return null;
   return (
     <Card title={title} tools={services.length > CURVES_MAX && <span class="dim">first {CURVES_MAX} services</span>}>
       <Chart

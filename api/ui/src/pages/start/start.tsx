@@ -1,4 +1,4 @@
-// Home: the tenant's services, or the cluster's own figures until other data arrive.
+// Home: the tenant's data, or the cluster's own figures until other data arrive.
 import { useState } from 'preact/hooks';
 import { type Overview, useOverview } from '../../api/overview';
 import { here } from '../../core/address';
@@ -8,11 +8,10 @@ import { ALL_STREAMS } from '../../model/logql';
 import { Notice, Text } from '../../parts/basics';
 import { FiringAlerts } from '../alerts/firing';
 import { LatestLines } from '../logs/latest';
-import { MetricNames } from '../metrics/names';
+import { Contents } from './contents';
 import { OwnFigures } from './own-figures';
 import { OtherRefusals, Refusals } from './refusals';
 import { SendData } from './send-data';
-import { Services } from './services';
 
 export function StartPage() {
   const overview = useOverview();
@@ -20,7 +19,7 @@ export function StartPage() {
 }
 
 function Start({ overview }: { overview: Overview }) {
-  const { tenant, link, params } = useView();
+  const { tenant, params } = useView();
   const chosen = overview.tenants.filter(({ name }) => tenant.split('|').includes(name));
   const has = (kind: 'samples' | 'lines' | 'spans') => chosen.some((facts) => facts[kind] > 0);
   const isOwn = tenant === overview.own_tenant;
@@ -64,11 +63,10 @@ function Start({ overview }: { overview: Overview }) {
       </div>
       <div class={hasData ? 'start has-data' : 'start'}>
         <div class="stack">
-          {overview.ready && <FiringAlerts />}
+          {overview.ready && !hasData && <FiringAlerts />}
           {isOwn && <OwnFigures />}
-          {!isOwn && (has('spans') || has('lines')) && <Services hasSpans={has('spans')} hasLines={has('lines')} />}
-          {has('lines') && <LatestLines query={ALL_STREAMS} />}
-          {!isOwn && has('samples') && <MetricNames hrefOf={(query) => link('graph', { 'g0.expr': query })} />}
+          {isOwn && has('lines') && <LatestLines query={ALL_STREAMS} />}
+          {hasData && <Contents hasSamples={has('samples')} hasLines={has('lines')} hasSpans={has('spans')} />}
           {!isOwn && !hasData && <Notice tone="info">Waiting for data. This page updates automatically.</Notice>}
         </div>
         {showsSending && <SendData overview={overview} />}
