@@ -15,7 +15,7 @@ These markers stand alone:
 - `<!-- check: PATH… -->` names files or folders of the repository that a step needs. The empty folder gets a copy.
 
 The output is the next block of the type `text`, unless a heading or another block comes first. Then it must be empty.
-`…` stands for any text within a line, and a line with only `…` for any number of lines.
+`…` stands for any text within a line, and a line with only `…` for any number of lines. Spaces beside it only align columns.
 `trine` and `cargo run … --` both run BINARY.
 """
 
@@ -62,7 +62,7 @@ class Step:
 
     def shows(self, output: str) -> bool:
         lines = [
-            r"(?:.*\n)*" if line == "…" else ".*".join(map(re.escape, line.split("…"))) + r"\n"
+            r"(?:.*\n)*" if line == "…" else ".*".join(map(re.escape, re.split(" *…[ …]*", line))) + r"\n"
             for line in self.shown.splitlines()
         ]
         return re.fullmatch("".join(lines), "".join(line.rstrip() + "\n" for line in output.splitlines())) is not None
