@@ -117,7 +117,7 @@ class Reader:
         began = time.monotonic()
         if step.kind == "stop":
             running = [process for process in self.started if process.poll() is None]
-            self.stop(self.started[step.number - 1] if step.number else running[-1])
+            self.stop([self.started[step.number - 1] if step.number else running[-1]])
             return
         output, status = {"start": self.start, "wait": self.wait}.get(step.kind, self.run)(step)
         problem = None
@@ -183,10 +183,15 @@ class Reader:
                 break
         raise SystemExit(f"error: {self.page}:{step.line} hangs or ends its shell. It prints\n{log.read_text()[-3000:]}")
 
-    def stop(self, process: subprocess.Popen[bytes]) -> None:
-        process.send_signal(signal.SIGINT)
-        if process.wait(self.timeout_s) != 0:
-            raise SystemExit(f"error: {self.page}: Ctrl-C gives the status {process.returncode} for {process.args!r}")
+    def stop(self, processes: list[subprocess.Popen[bytes]]) -> None:
+        # All get the signal at once, because the nodes of a cluster would otherwise wait for each other.
+        for process in processes:
+            process.send_signal(signal.SIGINT)
+        for process in processes:
+            # Other programs, such as the node exporter, leave the signal unhandled.
+            allowed = (0,) if re.search(r"\b(trine|cargo) ", str(process.args)) else (0, -signal.SIGINT)
+            if process.wait(self.timeout_s) not in allowed:
+                raise SystemExit(f"error: {self.page}: {process.args!r} ends with status {process.returncode}")
 
 
 def main() -> None:
@@ -210,12 +215,7 @@ def main() -> None:
         reader = Reader(options.page, home, options.timeout, options.record)
         for step in steps:
             reader.follow(step)
-        # Senders start after their receivers, so they stop before them.
-        for process in reversed(reader.started):
-            if process.poll() is None:
-                reader.stop(process)
-            elif process.returncode != 0 and not options.record:
-                raise SystemExit(f"error: {options.page}: {process.args!r} has ended with status {process.returncode}")
+        reader.stop(reader.started)
     if reader.problems:
         raise SystemExit(f"error: {options.page}: {reader.problems} of {len(steps)} steps differ from the page")
 
