@@ -24,14 +24,14 @@ QUESTIONS = {
     "How do I connect my Grafana?": ("start/grafana.md#3-use-your-own-grafana", "trine grafana"),
     "How do I get a notification?": ("start/alerts.md#1-connect-an-alertmanager", "--alertmanager"),
     "How do I silence an alert?": ("start/alerts.md#4-silence-the-alert", "trine silence add"),
-    "How do I change the retention?": ("operations/settings.md#settings-of-the-cluster", "settings set retention.logs"),
+    "How do I change the retention?": ("operations/settings.md#set-the-retention", "settings set retention.logs"),
     "How do I require tokens?": ("operations/access.md#4-ask-for-tokens", "access.mode=required"),
     "How do I back up to S3?": ("operations/object-storage.md#aws", "s3://"),
     "How do I restore a backup?": ("operations/backups.md#restore", "trine backup restore"),
     "How do I upgrade without downtime?": ("operations/upgrades.md#restart-one-node-at-a-time", "trine admin may-stop"),
     "What do I do when a node has lost its disk?": ("operations/recovery.md#nodes", "empty data directory"),
     "Does a 429 lose data?": ("operations/troubleshooting.md#replies-to-clients-that-send-data", "retry_on_http_429"),
-    "Which metric has so many series?": ("operations/storage.md#find-the-source-of-too-many-series", "trine admin cardinality"),
+    "Which metric has so many series?": ("operations/cardinality.md#find-the-source-of-too-many-series", "trine admin cardinality"),
     "How do I stop a running query?": ("operations/slow-queries.md#running-queries", "--stop"),
 }
 
