@@ -6,6 +6,7 @@ import { parseDurationMs } from '../core/range';
 import { ABSENT, type Condition, gapsOf, holds, OPERATORS, windowsIn } from './condition';
 import { type Expression, labelsOf, nodesOf, parsed, selectorsOf } from './expression';
 import { fixedLabels } from './gaps';
+import { ALL_STREAMS, filtersIn } from './logql';
 import { eachOf, TOTALS } from './scopes';
 import { readThreshold } from './threshold';
 
@@ -18,11 +19,18 @@ function durationText(text: string): string {
   return shown.includes('.') ? text.trim() : shown;
 }
 
+/** Names the words of a plain search in place of its LogQL. */
+function withWords(query: string, words: string[] = []): string {
+  const found = filtersIn(query).find(({ term }) => term);
+  if (found) return withWords(found.without, [...words, `“${found.term}”`]);
+  return words.length > 0 ? `${query === ALL_STREAMS ? 'any service' : query} with ${words.join(' and ')}` : query;
+}
+
 /** Returns a selector without its window, and without the stage that only keeps a count from failing. */
 function sourceOf({ text }: Expression): string {
   const window = /\s*\[[^\]]*\]/.exec(masked(text));
   const rest = window ? text.slice(0, window.index) + text.slice(window.index + window[0].length) : text;
-  return cut(rest.replace(' | drop __error__, __error_details__', ''), SOURCE_LENGTH_MAX);
+  return cut(withWords(rest.replace(' | drop __error__, __error_details__', '')), SOURCE_LENGTH_MAX);
 }
 
 function rangePhrase(name: string, selector: Expression, signal: Signal): string | undefined {

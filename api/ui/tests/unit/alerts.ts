@@ -5,6 +5,7 @@ import type { StoredRule } from '../../src/api/ruler';
 import type { Signal } from '../../src/api/rules';
 import { UNITS, type Unit } from '../../src/core/format';
 import { ABSENT, conditionOf, expressionOf, longWindowIn } from '../../src/model/condition';
+import { queryOfInput, withSearch } from '../../src/model/logql';
 import { type Draft, draftOf, faultOf, isWebUrl, newDraft, ruleOf } from '../../src/model/rule-draft';
 import { scopesOf } from '../../src/model/scopes';
 import { sentenceOf, summaryOf } from '../../src/model/sentence';
@@ -182,6 +183,8 @@ it('says what a rule covers, and keeps the query out of the template', () => {
     { ...drafted('metrics', 'a_milliseconds', '>', '1500'), for: '90s', keepFiringFor: '10m' },
     drafted('logs', '{job="a"} | json', '<', '1'),
     drafted('metrics', 'a', ABSENT),
+    drafted('logs', queryOfInput('failed "for root"'), '>', '9'),
+    drafted('logs', withSearch('{job="a"} |= "b"', 'KeyError'), '>', '0'),
   ];
   assert.deepEqual(rules.map(sentenceOf), [
     'Fires when a_bytes is below 10 GiB for 5 min, with one alert for each series, but not without data.',
@@ -189,6 +192,8 @@ it('says what a rule covers, and keeps the query out of the template', () => {
     'Fires when a_milliseconds is above 1.5 s for 90s, with one alert for each series, and keeps firing for another 10 min.',
     'Fires when the number of lines of {job="a"} | json in 5 min is below 1, with one alert for each service that had lines in the last 1 h, or with one if there are no lines at all.',
     'Fires when a has no data for 5 min, with one alert for each series that had data in the last 1 h, or with one if there is no data at all.',
+    'Fires when the number of lines of any service with “failed” and “for root” in 5 min is above 9, with one alert for each service.',
+    'Fires when the number of lines of {job="a"} |= "b" with “KeyError” in 5 min is above 0, with one alert for each service.',
   ]);
   assert.match(
     summaryOf(drafted('metrics', 'a{b="{{ .X }}"}', '>', '1')),
