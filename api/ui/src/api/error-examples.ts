@@ -4,7 +4,7 @@ import { msOfNs } from '../core/range';
 import { type Counts, type GroupKey, scopeOf } from '../model/error-groups';
 import { type Source, searchQuery } from '../model/error-queries';
 import { labelsOf } from '../model/line';
-import { traceIdIn } from '../model/links';
+import { type Origin, traceIdIn } from '../model/links';
 import { EXCEPTION, EXCEPTION_TYPE } from '../model/traceql';
 import { EXCEPTION_SOURCES } from './error-counts';
 import { queryLines } from './logs';
@@ -15,8 +15,7 @@ export interface Example {
   type: string;
   message: string;
   stack: string;
-  /** The pod, or else the host. */
-  place: string;
+  origin: Origin;
   traceId?: string;
   span?: { id?: string; name: string };
   line?: { id: string; query: string };
@@ -28,6 +27,7 @@ const SPAN_FIELDS = [
   EXCEPTION,
   'event.exception.stacktrace',
   'resource.k8s.pod.name',
+  'resource.k8s.namespace.name',
   'resource.host.name',
 ];
 
@@ -38,7 +38,11 @@ async function ofSpans(ask: Ask, query: string): Promise<Example[]> {
     type: attributes['exception.type'] ?? '',
     message: attributes['exception.message'] ?? '',
     stack: attributes['exception.stacktrace'] ?? '',
-    place: attributes['k8s.pod.name'] ?? attributes['host.name'] ?? '',
+    origin: {
+      pod: attributes['k8s.pod.name'],
+      namespace: attributes['k8s.namespace.name'],
+      host: attributes['host.name'],
+    },
     traceId,
     span: { id, name },
   }));
@@ -53,7 +57,11 @@ async function ofLines(ask: Ask, query: string): Promise<Example[]> {
       type: labels.exception_type ?? '',
       message: labels.exception_message?.trimEnd() ?? '',
       stack: labels.exception_stacktrace ?? '',
-      place: labels.k8s_pod_name ?? labels.pod ?? labels.host_name ?? labels.host ?? '',
+      origin: {
+        pod: labels.k8s_pod_name ?? labels.pod,
+        namespace: labels.k8s_namespace_name ?? labels.namespace,
+        host: labels.host_name ?? labels.host,
+      },
       traceId: traceIdIn(labels, undefined),
       line: { id: line.id, query },
     };

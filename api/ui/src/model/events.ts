@@ -56,15 +56,20 @@ function fieldsOf(text: string): Map<string, string> {
   }
 }
 
-/** Takes lines with the newest first. Each repeat of an event is a line with a higher count, so only the last one stays. */
+/**
+ * Takes lines with the newest first. Each repeat of an event is a line with a higher count, so only the last one stays.
+ * Some reporters give no count, and then each line is one occurrence.
+ */
 export function eventsOf({ kind, names }: EventObject, lines: Line[]): KubernetesEvent[] {
   const events = new Map<string, KubernetesEvent>();
   for (const line of lines) {
     const fields = fieldsOf(line.text);
     const [type = '', reason = '', message = ''] = ['type', 'reason', 'msg'].map((name) => fields.get(name));
     const key = JSON.stringify([type, reason, message]);
-    if (fields.get('kind') !== kind || !names.includes(fields.get('name') ?? '') || events.has(key)) continue;
-    events.set(key, { line, type, reason, message, count: Number(fields.get('count')) || 1 });
+    if (fields.get('kind') !== kind || !names.includes(fields.get('name') ?? '')) continue;
+    const newest = events.get(key) ?? { line, type, reason, message, count: 0 };
+    const count = Number(fields.get('count'));
+    events.set(key, { ...newest, count: count > 0 ? newest.count || count : newest.count + 1 });
   }
   return [...events.values()];
 }

@@ -231,7 +231,7 @@ export function servicesTests(shop: Shop): void {
       await checkGraph(page, demo);
       const byService = (spans: RawSpan[]) => grouped(spans, ({ service }) => service);
       await checkRates(page, 'Requests', byService(SERVICES.flatMap(demo.requests)));
-      await checkRates(page, 'Error rate', byService(failed(SERVICES.flatMap(demo.requests))));
+      await checkRates(page, 'Failed requests', byService(failed(SERVICES.flatMap(demo.requests))));
       await link(page, 'All calls').click();
       await checkEdges(page, demo);
     }));

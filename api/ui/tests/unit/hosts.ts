@@ -127,6 +127,7 @@ it('reads events in logfmt and JSON, and only those of the object', () => {
     String.raw`name=a.b kind=Pod reason=Failed type=Warning count=2 msg="no \"x\"\n\U0001f600 reason=Fake \\" `,
     'name=c kind=Pod reason=Other msg="like name=a.b " ',
     '{"kind":"Pod","msg":"ok","name":"a.b","reason":"Pulled"}',
+    ...['8', '7'].map((version) => `name=a.b kind=Pod eventRV=${version} reason=FailedScheduling msg="no node" `),
     '{"name":"a.b"',
   ].map((text) => lineOf('1', text, {}, {}));
   assert.deepEqual(
@@ -134,6 +135,7 @@ it('reads events in logfmt and JSON, and only those of the object', () => {
     [
       ['Failed', 'no "x"\n😀 reason=Fake \\', 3],
       ['Pulled', 'ok', 1],
+      ['FailedScheduling', 'no node', 2],
     ],
   );
   assert.ok(eventsQuery(object).includes(String.raw`name=(a\\.b) `));

@@ -14,6 +14,7 @@ import { Badge, Card, Empty, Notices, Result, Stat, Text } from '../../parts/bas
 import { Chart } from '../../parts/chart';
 import { Exception } from '../../parts/exception';
 import { type Column, Table } from '../../parts/table';
+import { AlertOnQuery } from '../alerts/alert-on-query';
 import { NONE } from '../traces/group-table';
 import { CountingNote, countText, QueryText, SOURCE_NAMES, sourcesText } from './figures';
 
@@ -109,10 +110,17 @@ function Trends({ groupKey, trends }: { groupKey: GroupKey; trends: Timeline['tr
     <div class="charts pair">
       {trends.map(({ source, query, frame }) => {
         const [path, name] = isOfLogs(source) ? ['ui/logs', 'Show the lines'] : ['ui/traces', 'Show the traces'];
-        const all = <a href={link(path, { q: searchQuery(source, scopeOf(groupKey)) })}>{name}</a>;
+        const search = searchQuery(source, scopeOf(groupKey));
+        // A rule on spans reads the span metrics, which know no exceptions.
+        const tools = (
+          <>
+            <a href={link(path, { q: search })}>{name}</a>
+            {isOfLogs(source) && <AlertOnQuery language="logql" query={search} />}
+          </>
+        );
         const red = { ...frame, series: frame.series.map((series) => ({ ...series, color: RED })) };
         return (
-          <Card key={source} title={SOURCE_NAMES[source]} tools={all}>
+          <Card key={source} title={SOURCE_NAMES[source]} tools={tools}>
             <Chart frame={red} label={SOURCE_NAMES[source]} shape="bars" height={130} />
             <QueryText query={query} />
           </Card>
@@ -134,14 +142,18 @@ function Examples({ examples }: { examples: Example[] }) {
       </span>
     );
   };
-  const summary = ({ message, span, place }: Example) => (
+  const summary = ({ message, span, origin: { pod, namespace, host } }: Example) => (
     <div class="error-name">
       <code>
         <Text value={message || '(no message)'} max={200} />
       </code>
       <span class="group-name dim">
         <Text value={span?.name ?? ''} max={80} />
-        <Text value={place} max={80} />
+        {(pod || host) && (
+          <a href={pod ? link('ui/pod', { pod, namespace }) : link('ui/metrics', { host })}>
+            <Text value={pod || host || ''} max={80} />
+          </a>
+        )}
       </span>
     </div>
   );

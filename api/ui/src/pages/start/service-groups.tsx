@@ -4,7 +4,7 @@ import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
 import { type Group, peerNames, worstFirst } from '../../model/groups';
-import { type Links, namespaceField, type Origin, podField, podLogsQuery } from '../../model/links';
+import { type Links, namespaceField, type Origin, podField, podLogsQuery, podNoun } from '../../model/links';
 import { callQueries, peerQueries, SERVICE } from '../../model/traceql';
 import { Card, Empty, Result, Text } from '../../parts/basics';
 import { GroupTable } from '../traces/group-table';
@@ -44,14 +44,15 @@ export function Pods({ service, requests, links }: { service: string; requests: 
   const podLinks = ({ labels }: Group) => (
     <PodLinks links={links} service={service} pod={labels[field]} namespace={labels[spaceField]} />
   );
+  const noun = links && podNoun(links) === 'host' ? 'Host' : 'Pod';
   return (
-    <Card title="Pods">
+    <Card title={`${noun}s`}>
       <Result of={loaded}>
         {(found) =>
           found.groups.some(({ labels }) => labels[field]) ? (
             <GroupTable
               {...found}
-              titles={['Pod', 'Requests']}
+              titles={[noun, 'Requests']}
               namesOf={({ labels }) => [labels[field] ?? '']}
               queryOf={() => requests}
               moreLinks={podLinks}

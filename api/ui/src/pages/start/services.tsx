@@ -133,7 +133,7 @@ export function Services({ services, rates, volume, streams, lacksSpans }: Found
         )}
         {rates && (
           <Curves
-            title="Error rate"
+            title="Failed requests"
             subject={{ traceql: '{ status = error }' }}
             unit="rate"
             grid={rates}
