@@ -4,16 +4,13 @@ import { it } from 'node:test';
 import type { Page } from 'playwright-core';
 import { grouped } from '../../../src/core/frame';
 import { stepMsOf } from '../../../src/core/range';
-import { type App, type Apps, call, entriesOf, raise } from '../support/apps';
+import { type App, type Apps, boundsOf, call, type Entry, entriesOf, quietSecondMs, raise } from '../support/apps';
 import { address, button, card, link, looksRight, parameter, sees, seesCurve, visit } from '../support/browser';
 import { wordOf } from '../support/exceptions';
 import { assertNear, cellsOf, tipAt } from '../support/figures';
 import { until } from '../support/nodes';
 import type { Real } from '../support/real';
 import { groupRow, loaded, madeUpErrorsTests, rowFigures, stat } from './errors-made-up';
-
-/** A span starts before its service records the exception, and the line follows. */
-const SKEW_MS = 1000;
 
 const BUGS = [
   {
@@ -35,13 +32,9 @@ const BUGS = [
 const exceptionsOf = (app: App) => entriesOf(app).flatMap((entry) => (entry.kind === 'exception' ? [entry] : []));
 const requestsOf = (app: App) => entriesOf(app).flatMap((entry) => (entry.kind === 'request' ? [entry] : []));
 
-/** Returns a range from before all data to a recent second that is far from all exceptions. */
-async function quietRange(real: Real, apps: Apps) {
-  const endMs = await until('a second without exceptions', () => {
-    const secondMs = Math.floor((Date.now() - SKEW_MS) / 1000) * 1000;
-    const all = [apps.front, apps.shelf].flatMap(exceptionsOf);
-    return all.every(({ timeMs }) => Math.abs(timeMs - secondMs) > SKEW_MS) ? secondMs : undefined;
-  });
+/** Returns a range from before all data until now. Each request is wholly inside or outside of it. */
+async function quietRange(real: Real) {
+  const endMs = await quietSecondMs();
   const startMs = Math.floor(real.startMs / 1000) * 1000;
   const view = { tenant: real.tenants.apps, from: String(startMs), to: String(endMs), tz: 'utc' };
   return { startMs, endMs, view };
@@ -56,17 +49,16 @@ const afterExport = (page: Page, check: () => Promise<void>) =>
     return true;
   });
 
-function assertTime(shown: string | undefined, recordedMs = 0): void {
+function assertSecond(shown: string | undefined, recorded?: Entry): void {
+  assert.ok(recorded);
+  const { startMs, endMs } = boundsOf(recorded);
   const shownMs = Date.parse(`${shown}Z`);
-  assert.ok(
-    shownMs <= recordedMs + SKEW_MS && shownMs > recordedMs - 1000 - SKEW_MS,
-    `${shown} is not ${new Date(recordedMs).toISOString()}`,
-  );
+  assert.ok(shownMs <= endMs && shownMs + 1000 > startMs, `${shown} is not ${new Date(recorded.timeMs).toISOString()}`);
 }
 
 async function checkBug(page: Page, real: Real, apps: Apps, bug: (typeof BUGS)[number]): Promise<void> {
   const app = apps[bug.service];
-  const { view, ...range } = await quietRange(real, apps);
+  const { view, ...range } = await quietRange(real);
   const thrown = exceptionsOf(app).filter(
     ({ type, message, timeMs }) => type === bug.type && bug.message.test(message) && timeMs < range.endMs,
   );
@@ -79,16 +71,17 @@ async function checkBug(page: Page, real: Real, apps: Apps, bug: (typeof BUGS)[n
     assert.match(figures.sources, new RegExp(`spans?, ${count} log lines?$`));
   });
   const { first, last, heights } = await rowFigures(row);
-  assertTime(first, thrown[0]?.timeMs);
-  assertTime(last, thrown.at(-1)?.timeMs);
+  assertSecond(first, thrown[0]);
+  assertSecond(last, thrown.at(-1));
   const stepMs = stepMsOf(range, 60);
-  const has = (index: number, marginMs: number) => {
-    const startMs = (Math.floor(range.startMs / stepMs) + index) * stepMs;
-    return thrown.some(({ timeMs }) => timeMs > startMs - marginMs && timeMs < startMs + stepMs + marginMs);
-  };
+  const bounds = thrown.map(boundsOf);
   assert.ok(heights.some((height) => height > 0));
-  for (const [index, height] of heights.entries())
-    assert.ok(height > 0 ? has(index, SKEW_MS) : !has(index, -SKEW_MS), `step ${index} of the trend ${heights}`);
+  for (const [index, height] of heights.entries()) {
+    const fromMs = (Math.floor(range.startMs / stepMs) + index) * stepMs;
+    const mayHave = bounds.some(({ startMs, endMs }) => endMs >= fromMs && startMs <= fromMs + stepMs);
+    const mustHave = bounds.some(({ startMs, endMs }) => startMs > fromMs && endMs < fromMs + stepMs);
+    assert.ok(height > 0 ? mayHave : !mustHave, `step ${index} of the trend ${heights}`);
+  }
 
   await row.getByRole('link').first().click();
   await loaded(page);
@@ -100,46 +93,40 @@ async function checkBug(page: Page, real: Real, apps: Apps, bug: (typeof BUGS)[n
   assert.match(await card(page, 'Stack trace').locator('pre').innerText(), bug.frame);
   const hrefsOf = (all: HTMLAnchorElement[]) => all.map(({ pathname }) => pathname.split('/').at(-1));
   const traceIds = await card(page, 'Newest examples').getByRole('link', { name: 'Trace' }).evaluateAll(hrefsOf);
-  assert.deepEqual(
-    traceIds,
-    thrown
-      .map(({ traceId }) => traceId)
-      .reverse()
-      .slice(0, 8),
-  );
+  const newest = thrown.slice(-8).map(({ traceId }) => traceId);
+  assert.deepEqual(traceIds.sort(), newest.sort());
 }
 
 async function checkServices(page: Page, real: Real, apps: Apps): Promise<void> {
-  const { view, endMs } = await quietRange(real, apps);
-  const inRange = <T extends { timeMs: number }>(all: T[]) => all.filter(({ timeMs }) => timeMs < endMs);
+  const { view, endMs } = await quietRange(real);
   const rowsOf = async (text: RegExp) => {
     const cells = await cellsOf(card(page, 'Errors'));
     return cells
       .map(([count, error = '']) => [count, error.split('\n')[0] ?? ''])
       .filter(([, error = '']) => text.test(error));
   };
-  const missing = inRange(exceptionsOf(apps.shelf)).filter(({ message }) => BUGS[0].message.test(message));
+  const missing = exceptionsOf(apps.shelf).filter(
+    ({ message, timeMs }) => BUGS[0].message.test(message) && timeMs < endMs,
+  );
   await page.goto(address('ui/service', { ...view, service: apps.shelf.name }));
   await afterExport(page, async () =>
     assert.deepEqual(await rowsOf(/no shelf/), [[String(missing.length), `KeyError: ${BUGS[0].pattern}`]]),
   );
   const [[callee = ''] = []] = await cellsOf(card(page, 'Callees'));
+  await link(card(page, 'Hosts'), apps.shelf.host).waitFor();
   await looksRight(page, 'service-errors');
 
   await page.goto(address('ui/service', { ...view, service: apps.front.name }));
-  const requests = inRange(requestsOf(apps.front));
+  // The service records a request after its answer, so only its start is sure to be in the range.
+  const requests = requestsOf(apps.front).filter(({ timeMs, durationMs }) => timeMs - durationMs < endMs);
   const byStatus = grouped(requests, ({ status }) => String(status));
   const count = String(byStatus.get('502')?.length);
   await afterExport(page, async () => assert.deepEqual(await rowsOf(/^HTTP 502|no message/), [[count, 'HTTP 502']]));
   const { values } = await tipAt(card(page, 'Error rate'), 0.9);
   for (const value of values.values()) assert.match(value, / %$/);
   const share = requests.filter(({ status }) => status >= 500).length / requests.length;
-  // A good request may lie across the end of the range.
-  assertNear(
-    await card(page, 'Error rate').locator('header strong').innerText(),
-    share,
-    'the error rate',
-    0.005 + 2 / requests.length,
+  await afterExport(page, async () =>
+    assertNear(await card(page, 'Error rate').locator('header strong').innerText(), share, 'the error rate'),
   );
   await card(page, 'Errors')
     .getByRole('row', { name: /HTTP 502/ })
@@ -162,10 +149,7 @@ export function realErrorsTests(real: Real): void {
   it('leads by clicks to the new exception, its stack trace and its trace', () =>
     visit(real.base, async (page) => {
       const { shelf, front } = real.stable;
-      const startMs = await until('a second after the first KeyError', () => {
-        const secondMs = Math.floor(Date.now() / 1000) * 1000;
-        return exceptionsOf(shelf).some(({ timeMs }) => timeMs < secondMs - SKEW_MS) ? secondMs : undefined;
-      });
+      const startMs = await quietSecondMs();
       const type = `Overdue${wordOf(startMs / 1000)}Error`;
       await call(front, '/books/777');
       await raise(real.stable, 'shelf', type, 'loan 41 is 3 days late');
@@ -197,6 +181,13 @@ export function realErrorsTests(real: Real): void {
         await sees(card(page, title), /count_over_time/);
       }
       await looksRight(page, 'errors-group');
+      await link(card(page, 'Newest examples'), shelf.host).click();
+      await page.getByRole('heading', { name: `Host ${shelf.host}` }).waitFor();
+      await page.goBack();
+      await button(card(page, 'Log lines'), 'Alert on this query').click();
+      await sees(page.getByLabel('LogQL query'), type);
+      assert.equal(parameter(page, 'signal'), 'logs');
+      await page.goBack();
 
       await link(stack, 'Open the trace').click();
       await sees(page, traceId);

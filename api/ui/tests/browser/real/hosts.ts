@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { it } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { address, button, card, link, looksRight, parameter, rows, sees, seesCurve, visit } from '../support/browser';
-import { nsAgo, post, pushLines, pushTrace } from '../support/data';
+import { nsAgo, pushLines, pushTrace, store } from '../support/data';
 import { cellsOf, tipAt } from '../support/figures';
 import {
   cadvisor,
@@ -26,6 +26,9 @@ import { type Labels, remoteWrite, type Series, samplesOfPage } from '../support
 const RECORDING = join(process.env.TRINE_SHARED ?? '../shared', 'data/node_exporter.prom');
 const MARKUP = '<img src=x onerror=alert(1)>';
 const SIZES: Record<string, number> = { '': 1, '%': 0.01, B: 1, KiB: 1024, MiB: MIB, GiB: GIB, TiB: 1024 * GIB };
+
+/** Lines and spans lie this far back, so that they are in the range however long their sending takes. */
+const AGO_MS = 600_000;
 
 /** A figure, or none for a dash. */
 type Expected = number | undefined;
@@ -129,10 +132,30 @@ async function checkRecording(real: Real): Promise<void> {
   });
 }
 
+/** Returns the samples of one scrape of the node exporter. A later reading would differ, because the machine goes on working. */
+async function recentScrape(real: Real): Promise<{ timeMs: number; page: Sample[] }> {
+  type Found = { metric: Labels; value: [number, string]; values: [number, string][] };
+  const read = async (params: Labels): Promise<Found[]> => {
+    const headers = { 'x-scope-orgid': real.tenants.hosts };
+    return (await (await fetch(address(`${real.url}/api/v1/query`, params), { headers })).json()).data.result;
+  };
+  const target = `{instance="${new URL(real.exporter).host}"}`;
+  // The newest scrape may be stored only in part.
+  const [timeS] = await until('three scrapes', async () => {
+    const good = (await read({ query: `up${target}[5m]` }))[0]?.values.filter(([, up]) => up === '1') ?? [];
+    return good.length > 2 ? good.at(-2) : undefined;
+  });
+  const found = await read({ query: target, time: String(timeS) });
+  const page = found.map(({ metric, value }) => ({ labels: { __name__: '', ...metric }, value: Number(value[1]) }));
+  return { timeMs: Math.round(timeS * 1000), page };
+}
+
 async function checkFullestDisk(real: Real): Promise<void> {
   const name = `Disk${Date.now()}`;
+  const scrape = await recentScrape(real);
+  const gauges = gaugesOf(scrape.page);
   await visit(real.base, async (page) => {
-    await page.goto(address('', { tenant: real.tenants.hosts }));
+    await page.goto(opened('', real.tenants.hosts, scrape.timeMs));
     await sees(card(page, 'Targets that are down'), real.downTarget);
     await card(page, 'Hosts').waitFor();
     assertFigures((await cellsOf(card(page, 'Jobs')))[0]?.slice(1) ?? [], [1, 1], 'the job');
@@ -147,11 +170,9 @@ async function checkFullestDisk(real: Real): Promise<void> {
     await page.locator('tbody a').first().click();
     const filesystems = card(page, 'Filesystems');
     const [[mount, , used = ''] = []] = await cellsOf(filesystems);
-    const now = gaugesOf(samplesOfPage(await (await fetch(`${real.exporter}/metrics`)).text()));
-    // The machine goes on working between the scrape and this reading.
-    assertFigures([used], [now.disk], 'the fullest disk', 0.02);
-    assertFigures((await stats(page)).slice(1), [now.memory], 'the memory', 0.25);
-    assert.equal(mount, now.mount);
+    assertFigures([used], [gauges.disk], 'the fullest disk');
+    assertFigures((await stats(page)).slice(1), [gauges.memory, gauges.disk], 'the host');
+    assert.equal(mount, gauges.mount);
     await seesCurve(card(page, 'Disk used'));
     await looksRight(page, 'host-live');
 
@@ -159,7 +180,7 @@ async function checkFullestDisk(real: Real): Promise<void> {
     await button(filesystems, 'Alert on this query').click();
     const input = (label: string) => page.getByLabel(label, { exact: true });
     await input('Name').fill(name);
-    await input('Threshold').fill(`${(50 * now.disk).toFixed(1)}%`);
+    await input('Threshold').fill(`${(50 * gauges.disk).toFixed(1)}%`);
     await input('For').fill('0s');
     await input('Interval').fill('1s');
     await button(page, /^Save( rule)?$/).click();
@@ -215,14 +236,14 @@ async function checkHosts(real: Real): Promise<void> {
   ]);
   const otlp = async (facts: HostFacts, style: 'collector' | 'conventions') => {
     const resource = { 'service.name': style, 'service.instance.id': `id-${facts.name}`, 'host.name': facts.name };
-    assert.ok((await post(real, tenant, 'v1/metrics', hostMetrics(every(60), resource, facts, style))).ok);
+    await store(real, tenant, 'v1/metrics', hostMetrics(every(60), resource, facts, style));
   };
   await otlp(collected, 'collector');
   await otlp(sdk, 'conventions');
   await otlp({ ...twice, name: 'db' }, 'collector');
-  await pushLines(real, tenant, { job: 'journal', host: 'db' }, ['checkpoint complete'], nsAgo(60_000));
+  await pushLines(real, tenant, { job: 'journal', host: 'db' }, ['checkpoint complete'], nsAgo(AGO_MS));
   await pushTrace(real, tenant, 'd0'.repeat(16), { 'service.name': 'orders', 'host.name': 'db' }, [
-    { id: 1, name: 'vacuum', startMs: 0, endMs: 5 },
+    { id: 1, name: 'vacuum', startMs: -AGO_MS, endMs: 5 - AGO_MS },
   ]);
 
   await visit(real.base, async (page) => {
@@ -291,10 +312,14 @@ const figuresOfPod = ({ cores, bytes, received, restarts }: PodFacts): Expected[
 
 async function pushEvents(real: Real, tenant: string): Promise<void> {
   const line = (name: string, count: number) =>
-    `name=${name} kind=Pod objectAPIversion=v1 reason=BackOff type=Warning count=${count} msg="Back-off \\"${MARKUP}\\" \\x1b kind=Node" `;
-  const stream = { job: 'loki.source.kubernetes_events', instance: 'events', namespace: 'shop' };
+    `name=${name} kind=Pod objectAPIversion=v1 objectRV=5 eventRV=${count} sourcecomponent=kubelet reason=BackOff type=Warning count=${count} msg="Back-off \\"${MARKUP}\\" \\x1b kind=Node" `;
+  const stream = {
+    job: 'loki.source.kubernetes_events',
+    instance: 'loki.source.kubernetes_events.trine',
+    namespace: 'shop',
+  };
   const push = (labels: Labels, ...lines: string[]) =>
-    pushLines(real, tenant, { ...stream, ...labels }, lines, nsAgo(60_000));
+    pushLines(real, tenant, { ...stream, ...labels }, lines, nsAgo(AGO_MS));
   await push(
     {},
     line('cart-0', 6),
@@ -336,9 +361,11 @@ async function checkPods(real: Real): Promise<void> {
     ...kubeletOfHost(every(30), eu, host('worker-1', 0.3, 0.4, 0.5)),
   ]);
   await pushEvents(real, tenant);
-  await pushLines(real, tenant, { app: 'cart', namespace: 'shop', pod: 'cart-0' }, ['out of memory'], nsAgo(60_000));
+  await pushLines(real, tenant, { app: 'cart', namespace: 'shop', pod: 'cart-0' }, ['out of memory'], nsAgo(AGO_MS));
   const resource = { 'service.name': 'cart', 'k8s.namespace.name': 'shop', 'k8s.pod.name': 'cart-0' };
-  await pushTrace(real, tenant, 'c0'.repeat(16), resource, [{ id: 1, name: 'add item', startMs: 0, endMs: 5 }]);
+  await pushTrace(real, tenant, 'c0'.repeat(16), resource, [
+    { id: 1, name: 'add item', startMs: -AGO_MS, endMs: 5 - AGO_MS },
+  ]);
 
   await visit(real.base, async (page) => {
     await page.goto(opened('ui/hosts', tenant, endMs, { tab: 'pods' }));

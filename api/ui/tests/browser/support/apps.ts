@@ -10,7 +10,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
-import { freePorts, Program } from './nodes';
+import { freePorts, Program, until } from './nodes';
 
 /** An instrumented service. */
 export interface App {
@@ -48,11 +48,44 @@ export function entriesOf({ record }: App): Entry[] {
   return lines.map((line) => JSON.parse(line));
 }
 
+/** The SDKs round the clock differently. */
+const ROUNDING_MS = 20;
+
+/** All requests so far. The spans of a request start, and its lines are written, between its two times. */
+const calls: { startMs: number; endMs: number }[] = [];
+let trafficHeld: Promise<unknown> | undefined;
+
 /** Sends a request to a service, and returns the status of its answer. */
 export async function call(app: App, path: string): Promise<number> {
-  const response = await fetch(app.url + path, { headers: { connection: 'close' } });
-  await response.arrayBuffer();
-  return response.status;
+  await trafficHeld;
+  const times = { startMs: Date.now() - ROUNDING_MS, endMs: Number.POSITIVE_INFINITY };
+  calls.push(times);
+  try {
+    const response = await fetch(app.url + path, { headers: { connection: 'close' } });
+    await response.arrayBuffer();
+    return response.status;
+  } finally {
+    times.endMs = Date.now() + ROUNDING_MS;
+  }
+}
+
+/** Holds new requests back until a whole second has come that no request lies across. Returns its time. */
+export function quietSecondMs(): Promise<number> {
+  const found = until('a second between requests', () => {
+    const secondMs = Math.floor((Date.now() - ROUNDING_MS - 1) / 1000) * 1000;
+    return calls.every(({ endMs }) => endMs < secondMs) ? secondMs : undefined;
+  });
+  trafficHeld = found;
+  return found;
+}
+
+/** Returns the earliest and the latest time that a span or a line of a recorded entry may have. */
+export function boundsOf({ timeMs }: Entry): { startMs: number; endMs: number } {
+  const running = calls.filter(({ startMs, endMs }) => startMs <= timeMs && timeMs <= endMs);
+  return {
+    startMs: Math.min(timeMs, ...running.map(({ startMs }) => startMs)),
+    endMs: Math.max(timeMs, ...running.map(({ endMs }) => endMs)),
+  };
 }
 
 /** Makes one service raise an exception in a request to `front`. Returns the id of the trace. */
