@@ -8,6 +8,7 @@ import { numbered } from './support/data';
 import { pushThrown, type Thrown, wordOf } from './support/exceptions';
 import { cellsOf } from './support/figures';
 import { startNode } from './support/nodes';
+import { addressOf } from './support/proxy';
 
 const PODS = 5000;
 const SERVICES = 100;
@@ -32,7 +33,7 @@ function exceptionsOfPod(pod: number): Thrown[] {
   });
 }
 
-/** Returns the times until the first rows, sorted. Each exception is in a span and in a line. */
+/** Returns the times until the first rows. Each exception is in a span and in a line. */
 export async function errorsOfManyPodsMs(
   runs: number,
   drawnMs: (page: Page, path: string, selector: string) => Promise<number>,
@@ -41,7 +42,7 @@ export async function errorsOfManyPodsMs(
   const all = Array.from({ length: PODS }, (_, pod) => exceptionsOfPod(pod)).flat();
   for (const signal of ['spans', 'logs'] as const) await pushThrown(node, 'default', signal, all);
   const timesMs: number[] = [];
-  await visit(node.url, async (page) => {
+  await visit(addressOf(node), async (page) => {
     for (let run = 0; run < runs; run += 1) {
       timesMs.push(await drawnMs(page, 'ui/errors?tenant=default', '.error-table tbody tr'));
       await loaded(page);
@@ -50,5 +51,5 @@ export async function errorsOfManyPodsMs(
     assert.deepEqual(new Set(counts), new Set([String(PODS / SERVICES)]));
   });
   await node.kill();
-  return timesMs.sort((a, b) => a - b);
+  return timesMs;
 }

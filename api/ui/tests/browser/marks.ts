@@ -2,10 +2,12 @@
 // `TRINE_ONLY` selects some of the functions at the end by their names.
 import type { Page } from 'playwright-core';
 import { nodeCard } from './cluster';
+import { errorsOfManyPodsMs } from './marks-errors';
 import { address, card, closeBrowser, launched, loadedBytes, sees, seesCurve, visit } from './support/browser';
 import { numbered, pushGauge, pushLargeTrace, pushLines } from './support/data';
 import { cadvisor, kubeletOfHost, kubeState, MIB, nodeExporter } from './support/fleet';
 import { devNode, type Node, startCluster, startNode, until } from './support/nodes';
+import { addressOf } from './support/proxy';
 import { remoteWrite } from './support/remote-write';
 
 const RUNS = 5;
@@ -13,6 +15,12 @@ const TRACE_ID = 'a7'.repeat(16);
 
 const report = (what: string, figure: string, mark: string) => console.log(`| ${what} | ${figure} | ${mark} |`);
 const inSeconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`;
+
+function reportLoads(what: string, timesMs: number[], mark: string): void {
+  const sorted = timesMs.toSorted((a, b) => a - b);
+  const figures = [sorted[RUNS >> 1] ?? 0, sorted.at(-1) ?? 0].map(inSeconds);
+  report(`${what}, median and max of ${RUNS} loads`, figures.join(', '), mark);
+}
 
 async function firstCurve(): Promise<void> {
   await launched();
@@ -36,7 +44,7 @@ async function firstCurve(): Promise<void> {
 }
 
 async function firstLoad(node: Node, what: string, path: string, selector: string): Promise<void> {
-  await visit(node.url, async (page) => {
+  await visit(addressOf(node), async (page) => {
     await page.goto(path);
     await page.locator(selector).first().waitFor();
     const bytes = await loadedBytes(page);
@@ -44,9 +52,13 @@ async function firstLoad(node: Node, what: string, path: string, selector: strin
   });
 }
 
-/** Returns the time from the start of the navigation until the frame after the element has appeared. */
 async function drawnMs(page: Page, path: string, selector: string): Promise<number> {
   await page.goto(path, { waitUntil: 'commit' });
+  return appearedMs(page, selector);
+}
+
+/** Returns the time from the start of the navigation until the frame after the element has appeared. */
+function appearedMs(page: Page, selector: string): Promise<number> {
   return page.evaluate(async (wanted) => {
     while (!document.querySelector(wanted)) await new Promise(requestAnimationFrame);
     await new Promise(requestAnimationFrame);
@@ -97,7 +109,7 @@ async function largeAnswers(): Promise<void> {
     ],
   ] as const;
   for (const [what, path, drawn, scrolled] of cases) {
-    await visit(node.url, async (page) => {
+    await visit(addressOf(node), async (page) => {
       const timesMs: number[] = [];
       for (let run = 0; run < RUNS; run += 1) timesMs.push(await drawnMs(page, path, drawn));
       report(`${what} drawn, median of ${RUNS} loads`, inSeconds(timesMs.sort((a, b) => a - b)[RUNS >> 1] ?? 0), '1 s');
@@ -124,24 +136,26 @@ async function manyPods(): Promise<void> {
       ...pods.flatMap((pod) => [...cadvisor(timing, cluster, pod), ...kubeState(timing, cluster, pod)]),
     ]);
   }
-  const cases = [
-    ['the first rows of 5,000 pods', { tab: 'pods' }, '[aria-label="Pods"] tbody tr', '5,000 pods', '2 s'],
-    ['all columns of 5,000 pods', { tab: 'pods' }, '[aria-busy="false"] tbody tr', '5,000 pods', 'none'],
-    ['the first rows of their 100 hosts', {}, '[aria-label="Hosts"] tbody tr', '100 hosts', '2 s'],
-  ] as const;
-  for (const [what, params, drawn, title, mark] of cases) {
-    await visit(node.url, async (page) => {
-      const path = address('ui/hosts', { tenant: 'default', to: String(timing.endMs), ...params });
-      const timesMs: number[] = [];
-      for (let run = 0; run < RUNS; run += 1) {
-        timesMs.push(await drawnMs(page, path, drawn));
-        await sees(page.locator('[aria-busy="false"]'), title);
-      }
-      const [, , medianMs = 0, , maxMs = 0] = timesMs.sort((a, b) => a - b);
-      report(`${what}, median and max of ${RUNS} loads`, `${inSeconds(medianMs)}, ${inSeconds(maxMs)}`, mark);
-    });
-  }
+  const path = (tab: string) => address('ui/hosts', { tenant: 'default', to: String(timing.endMs), tab });
+  const complete = '[aria-busy="false"] tbody tr';
+  const [firstMs, allMs, hostsMs]: [number[], number[], number[]] = [[], [], []];
+  await visit(addressOf(node), async (page) => {
+    for (let run = 0; run < RUNS; run += 1) {
+      firstMs.push(await drawnMs(page, path('pods'), '[aria-label="Pods"] tbody tr'));
+      allMs.push(await appearedMs(page, complete));
+      await sees(page, /^5,000 pods$/);
+      hostsMs.push(await drawnMs(page, path('hosts'), complete));
+      await sees(page, /^100 hosts$/);
+    }
+  });
+  reportLoads('the first rows of 5,000 pods', firstMs, '2 s');
+  reportLoads('all columns of 5,000 pods', allMs, 'none');
+  reportLoads('the first rows of their 100 hosts', hostsMs, '2 s');
   await node.kill();
+}
+
+async function errorsOfManyPods(): Promise<void> {
+  reportLoads('the first rows of the errors of 5,000 pods', await errorsOfManyPodsMs(RUNS, drawnMs), '2 s');
 }
 
 async function killedNode(): Promise<void> {
@@ -163,6 +177,6 @@ async function killedNode(): Promise<void> {
 }
 
 console.log('| case | measured | mark |\n|---|---:|---:|');
-for (const measure of [firstCurve, largeAnswers, manyPods, killedNode])
+for (const measure of [firstCurve, largeAnswers, manyPods, errorsOfManyPods, killedNode])
   if (new RegExp(process.env.TRINE_ONLY ?? '').test(measure.name)) await measure();
 await closeBrowser();

@@ -18,17 +18,31 @@ function varint(value: number): number[] {
 const field = (number: number, body: Buffer): Buffer =>
   Buffer.concat([Buffer.from([number * 8 + 2, ...varint(body.length)]), body]);
 
+/** Most labels and times recur in many series. Encoding each anew would take longer than the node needs to store it. */
+const pieces = new Map<string | number, Buffer>();
+
+function piece(key: string | number, encode: () => Buffer): Buffer {
+  const bytes = pieces.get(key) ?? encode();
+  pieces.set(key, bytes);
+  return bytes;
+}
+
+const encodedLabel = ([name, value]: [string, string]): Buffer =>
+  piece(`${name}\0${value}`, () =>
+    field(1, Buffer.concat([field(1, Buffer.from(name)), field(2, Buffer.from(value))])),
+  );
+
 function encoded({ labels, samples }: Series): Buffer {
   const pairs = Object.entries(labels)
     .filter(([, value]) => value)
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, value]) => field(1, Buffer.concat([field(1, Buffer.from(name)), field(2, Buffer.from(value))])));
+    .map(encodedLabel);
   // Each sample has 18 bytes, because a time of this century has six as a varint.
   const points = Buffer.alloc(18 * samples.length);
   for (const [index, [timeMs, value]] of samples.entries()) {
-    points.set([0x12, 16, 0x09], 18 * index);
+    const sample = piece(timeMs, () => Buffer.from([0x12, 16, 0x09, ...Buffer.alloc(8), 0x10, ...varint(timeMs)]));
+    points.set(sample, 18 * index);
     points.writeDoubleLE(value, 18 * index + 3);
-    points.set([0x10, ...varint(timeMs)], 18 * index + 11);
   }
   return field(1, Buffer.concat([...pairs, points]));
 }
