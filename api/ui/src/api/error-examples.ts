@@ -32,8 +32,10 @@ const SPAN_FIELDS = [
 ];
 
 async function ofSpans(ask: Ask, query: string): Promise<Example[]> {
-  const hits = await searchSpans(ask, query, SPAN_FIELDS, EXAMPLES);
-  return hits.map(({ startMs, traceId, id, name = '', attributes }) => ({
+  // A search also finds spans that only touch the range. They are better than no stack trace.
+  const hits = await searchSpans(ask, query, SPAN_FIELDS, 2 * EXAMPLES);
+  const inside = hits.filter(({ startMs }) => startMs >= ask.range.startMs && startMs <= ask.range.endMs);
+  return (inside.length > 0 ? inside : hits).map(({ startMs, traceId, id, name = '', attributes }) => ({
     timeMs: startMs,
     type: attributes['exception.type'] ?? '',
     message: attributes['exception.message'] ?? '',
@@ -72,7 +74,7 @@ async function ofLines(ask: Ask, query: string): Promise<Example[]> {
 export function groupExamples(ask: Ask, key: GroupKey, counts: Counts): Promise<Example[][]> {
   const load = async (source: Source) => {
     const examples = await (source === 'spans' ? ofSpans : ofLines)(ask, searchQuery(source, scopeOf(key)));
-    return examples.sort((a, b) => b.timeMs - a.timeMs);
+    return examples.sort((a, b) => b.timeMs - a.timeMs).slice(0, EXAMPLES);
   };
   return Promise.all(EXCEPTION_SOURCES.filter((source) => counts[source]).map(load));
 }

@@ -54,7 +54,7 @@ const FROM_FIELDS = [
 const FROM_METADATA = '| exception_type!="" or exception_message!=""';
 
 /** A traceback up to its message. */
-const PYTHON_FRAMES = String.raw`(?s)^Traceback.*\n  File [^\n]*\n(?:  [^\n]*\n)*[\w.<>]+(?:: )?`;
+const PYTHON_FRAMES = String.raw`(?s)^Traceback.*\n  File [^\n]*\n(?:  [^\n]*\n)*[^\s:]+(?:: )?`;
 /** Python's logs may have only the first argument of an exception, such as an errno. Its spans have the traceback's message. */
 const PYTHON_MESSAGE = formatted(
   'exception_message',

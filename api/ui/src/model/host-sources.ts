@@ -48,7 +48,8 @@ export const NODE_EXPORTER: Source = {
     const size = node('filesystem_size_bytes');
     // Like `df`, the share leaves out the blocks that are reserved for root. Some setups drop the metric of free bytes.
     const usable = `${size} - ${node('filesystem_free_bytes')} + ${node('filesystem_avail_bytes')} or ${size}`;
-    const writable = `unless ${node('filesystem_readonly')} == 1`;
+    // Without the brackets, the form of a rule would take the whole query for a condition, and offer no threshold.
+    const writable = `unless (${node('filesystem_readonly')} == 1)`;
     return {
       cpu: `1 - ${time('mode="idle"')} / ${time()}`,
       cores: `count without (cpu, mode) (${node('cpu_seconds_total', 'mode="idle"')})`,

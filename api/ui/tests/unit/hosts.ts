@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Labels } from '../../src/core/quote';
+import { expressionOf } from '../../src/model/condition';
 import { eventsOf, eventsQuery } from '../../src/model/events';
 import { CADVISOR, NODE_EXPORTER, otelSource } from '../../src/model/host-sources';
 import { hostsNamed, hostsOf, isAlertOfHost, measured, type Survey } from '../../src/model/hosts';
 import { lineOf } from '../../src/model/line';
 import { isAlertOfPod, podGraphs, podsOf } from '../../src/model/pods';
 import { meanRate, placeOfParams, placeParams, VIRTUAL_DEVICES } from '../../src/model/readings';
+import { newDraft } from '../../src/model/rule-draft';
 
 const NOW_S = 1_800_000_000;
 const OTEL = otelSource(['system_cpu_time_seconds_total'], ['cpu', 'state']);
@@ -139,4 +141,23 @@ it('reads events in logfmt and JSON, and only those of the object', () => {
     ],
   );
   assert.ok(eventsQuery(object).includes(String.raw`name=(a\\.b) `));
+});
+
+it('opens the form of a rule with a threshold for each graph of a host and a pod', () => {
+  const otel = otelSource(['system_cpu_time_seconds_total', 'system_memory_utilization_ratio'], ['cpu', 'state']);
+  const ofHosts = [NODE_EXPORTER, CADVISOR, otel].flatMap((source) => {
+    const { cpu, memory, disk, free, received, sent } = source.queries({ matchers: ['job="a"'], rate: meanRate });
+    return [cpu, memory, disk, free, received, sent];
+  });
+  const ofPods = podGraphs({ scope: [], exported: [], labels: { pod: 'a' } }, meanRate).flatMap(
+    ({ queries }) => queries,
+  );
+  for (const query of [...ofHosts, ...ofPods]) {
+    const draft = newDraft('metrics', query, {}, 'share');
+    assert.deepEqual([draft.query, draft.operator, draft.threshold], [query, '>', '']);
+    assert.ok(
+      [`${query} > 0.9`, `( ${query} ) > 0.9`].includes(expressionOf({ ...draft, threshold: '90%' }) ?? ''),
+      query,
+    );
+  }
 });

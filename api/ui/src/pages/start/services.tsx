@@ -21,6 +21,7 @@ import { ErrorShare, NONE } from '../traces/group-table';
 import { GraphOfServices } from '../traces/service-graph';
 
 const CURVES_MAX = 8;
+const COLUMNS_OF_SPANS = ['Rate', 'Errors', 'p95'];
 
 function columnsOf(hrefOf: (service: string) => string): Column<Service>[] {
   return [
@@ -106,6 +107,7 @@ export function useServices(hasSpans: boolean, hasLines: boolean): Loaded<Found>
 export function Services({ services, rates, volume, streams, lacksSpans }: Found) {
   const { link } = useView();
   const matches = useFilter('find');
+  const columns = columnsOf((service) => link('ui/service', { service }));
   return (
     <>
       {services.length > 0 && (
@@ -113,7 +115,7 @@ export function Services({ services, rates, volume, streams, lacksSpans }: Found
           <Table
             rows={services.filter(({ name }) => matches(name))}
             keyOf={({ name }) => name}
-            columns={columnsOf((service) => link('ui/service', { service }))}
+            columns={columns.filter(({ name }) => rates || !COLUMNS_OF_SPANS.includes(name))}
             first={20}
             empty="No service matches the filter."
           />

@@ -185,7 +185,8 @@ export function realErrorsTests(real: Real): void {
       await page.getByRole('heading', { name: `Host ${shelf.host}` }).waitFor();
       await page.goBack();
       await button(card(page, 'Log lines'), 'Alert on this query').click();
-      await sees(page.getByLabel('LogQL query'), type);
+      await sees(page, /^Now: 2\b/);
+      assert.ok(parameter(page, 'q')?.includes(type));
       assert.equal(parameter(page, 'signal'), 'logs');
       await page.goBack();
 

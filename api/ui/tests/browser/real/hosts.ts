@@ -421,6 +421,7 @@ async function checkMetricsOfHost(real: Real): Promise<void> {
     const metric = 'http_server_duration_milliseconds_bucket';
     const href = await link(card(page, metric), metric).getAttribute('href');
     assert.match(new URL(href ?? '').searchParams.get('g0.expr') ?? '', new RegExp(`job=~?"[^"]*${shelf.name}`));
+    await card(page, metric).scrollIntoViewIfNeeded();
     await card(page, metric).locator('canvas').waitFor();
     await looksRight(page, 'metrics-of-host');
   });
@@ -431,6 +432,8 @@ async function checkFewSignals(real: Real): Promise<void> {
     const tenant = real.tenants.files;
     await page.goto(address('', { tenant }));
     await card(page, 'Latest logs').waitFor();
+    await card(page, 'Services').waitFor();
+    assert.deepEqual(await card(page, 'Services').locator('th').allInnerTexts(), ['Service', 'Log volume']);
     await looksRight(page, 'home-logs');
     assert.equal(await page.locator('main .empty').count(), 0);
     await page.goto(address('', { tenant, from: 'now-9h', to: 'now-8h' }));
