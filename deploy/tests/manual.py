@@ -16,6 +16,7 @@ These markers stand alone:
 
 The output is the next block of the type `text`, unless a heading or another block comes first. Then it must be empty.
 `…` stands for any text within a line, and a line with only `…` for any number of lines. Spaces beside it only align columns.
+Two or more spaces stand for any number, because the widths of columns follow their contents.
 `trine` and `cargo run … --` both run BINARY.
 """
 
@@ -61,8 +62,11 @@ class Step:
     number: int | None = None
 
     def shows(self, output: str) -> bool:
+        def literal(text: str) -> str:
+            return " +".join(map(re.escape, re.split("  +", text)))
+
         lines = [
-            r"(?:.*\n)*" if line == "…" else ".*".join(map(re.escape, re.split(" *…[ …]*", line))) + r"\n"
+            r"(?:.*\n)*" if line == "…" else ".*".join(map(literal, re.split(" *…[ …]*", line))) + r"\n"
             for line in self.shown.splitlines()
         ]
         return re.fullmatch("".join(lines), "".join(line.rstrip() + "\n" for line in output.splitlines())) is not None
