@@ -92,6 +92,13 @@ export function gapsOf(condition: Condition): Gaps {
   return { needsZeros, isCovered, remembers: isCovered && root !== undefined && !fixedLabels(root) };
 }
 
+/** Returns the query whose values the rule compares with its threshold. It has the zeros that stand for missing data. */
+export function comparedOf(condition: Condition): string {
+  const { signal, query, memory } = condition;
+  const root = hasThreshold(condition) && gapsOf(condition).isCovered && parsed(query, signal);
+  return root ? withZeros(root, signal, memory.trim()) : query;
+}
+
 /** Returns nothing while the threshold has a fault, or if “has no data” cannot read the query. */
 export function expressionOf(condition: Condition): string | undefined {
   const { signal, query, operator } = condition;
@@ -101,7 +108,7 @@ export function expressionOf(condition: Condition): string | undefined {
   if (operator === ABSENT) return root && absenceOf(root, signal, memory);
   const limit = limitOf(condition);
   if (limit === undefined) return undefined;
-  if (root && gapsOf(condition).isCovered) return `${withZeros(root, signal, memory)} ${operator} ${limit}`;
+  if (gapsOf(condition).isCovered) return `${comparedOf(condition)} ${operator} ${limit}`;
   return withStage(hasSetOperator(query) ? withStage(`( ${query}`, ')') : query, `${operator} ${limit}`);
 }
 

@@ -44,7 +44,9 @@ function Graph({
   threshold?: number;
 }) {
   const drawn = useMemo(() => {
-    const series = frame.series.slice(0, SERIES_MAX).map((one, index) => ({ ...one, color: colorOf(one, index) }));
+    const series = frame.series
+      .slice(0, SERIES_MAX)
+      .map((one, index) => ({ ...one, name: one.name === '{}' ? 'Value' : one.name, color: colorOf(one, index) }));
     if (threshold === undefined || series.length === 0) return { ...frame, series };
     const line = {
       name: 'Threshold',

@@ -6,7 +6,17 @@ import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { metricSelector } from '../../core/quote';
 import { useView } from '../../core/view';
-import { type Condition, gapsOf, hasThreshold, holds, isCondition, limitOf } from '../../model/condition';
+import {
+  ABSENT,
+  type Condition,
+  comparedOf,
+  expressionOf,
+  gapsOf,
+  hasThreshold,
+  holds,
+  isCondition,
+  limitOf,
+} from '../../model/condition';
 import { parsed, selectorsOf } from '../../model/expression';
 import { isLinesQuery } from '../../model/logql';
 import { type Draft, faultOf } from '../../model/rule-draft';
@@ -44,6 +54,25 @@ function valuesText(values: number[], condition: Condition, utc: boolean): strin
   return `${span} in ${counted(values.length, 'series', 'series')}${verdict}.`;
 }
 
+/** Loads the present values, and for “has no data” the number of series that have stopped. */
+function usePresent(draft: Draft, fault?: string) {
+  const { signal } = draft;
+  const wanted = {
+    query: fault ? draft.query : comparedOf(draft),
+    absence: !fault && draft.operator === ABSENT ? expressionOf(draft) : undefined,
+  };
+  const { query, absence } = useDebounced(wanted);
+  const skip = !query.trim() || (signal === 'logs' && isLinesQuery(query));
+  const load = async (ask: Ask) => {
+    const values = await loadValues(ask, { signal, query });
+    const stopped = absence && values.length > 0 ? await loadValues(ask, { signal, query: absence }) : [];
+    return { values, stoppedCount: stopped.length };
+  };
+  const { data, error } = useLoad([signal, query, absence], load, { skip });
+  const isSettled = query === wanted.query && absence === wanted.absence;
+  return { isShown: !skip && !error, data: isSettled ? data : undefined };
+}
+
 /** A quantile of a classic histogram never exceeds its highest bound, however slow the requests are. */
 function useBoundWarning(condition: Condition, query: string): string | undefined {
   const root = condition.signal === 'metrics' ? parsed(query, 'metrics') : undefined;
@@ -67,13 +96,9 @@ function useBoundWarning(condition: Condition, query: string): string | undefine
 
 export function RuleReading({ draft }: { draft: Draft }) {
   const { range, utc } = useView();
-  const { signal } = draft;
-  const query = useDebounced(draft.query);
-  const skip = !query.trim() || (signal === 'logs' && isLinesQuery(query));
-  const loaded = useLoad([signal, query], (ask) => loadValues(ask, { signal, query }), { skip });
-  const values = query === draft.query ? loaded.data : undefined;
-  const boundWarning = useBoundWarning(draft, query);
   const fault = faultOf(draft);
+  const { isShown, data } = usePresent(draft, fault);
+  const boundWarning = useBoundWarning(draft, useDebounced(draft.query));
   const isUnfinished = !draft.query.trim() || (hasThreshold(draft) && !draft.threshold.trim());
   const missesZeros = gapsOf(draft).needsZeros && !draft.fillsGaps;
   const warnings = [
@@ -90,10 +115,13 @@ export function RuleReading({ draft }: { draft: Draft }) {
             <Text value={sentenceOf(draft)} max={1000} />
           </p>
         )}
-        {!skip && !loaded.error && (
-          <p aria-busy={!values}>
+        {isShown && (
+          <p aria-busy={!data}>
             <strong>{range.to === 'now' ? 'Now' : 'At the end of the range'}:</strong>{' '}
-            {values ? valuesText(values, draft, utc) : '…'}
+            {data ? valuesText(data.values, draft, utc) : '…'}
+            {data?.stoppedCount
+              ? ` ${counted(data.stoppedCount, 'other series has', 'other series have')} stopped.`
+              : ''}
           </p>
         )}
         {isUnfinished && <p class="dim">{fault}</p>}
