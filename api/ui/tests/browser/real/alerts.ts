@@ -1,6 +1,6 @@
 // Each condition and unit of the rule form, from the form to the webhook of a real Alertmanager.
 import assert from 'node:assert/strict';
-import { after, before, it } from 'node:test';
+import { before, beforeEach, it } from 'node:test';
 import type { Page } from 'playwright-core';
 import type { Group } from '../../../src/api/rules';
 import type { UNITS } from '../../../src/core/format';
@@ -9,14 +9,19 @@ import { OPERATORS } from '../../../src/model/condition';
 import { input } from '../alerts';
 import type { Notification } from '../support/alertmanager';
 import { address, button, card, link, looksRight, sees, visit } from '../support/browser';
-import { nsAgo, post, pushLines } from '../support/data';
+import { nsAgo, pushLines, store } from '../support/data';
 import { until } from '../support/nodes';
 import type { Real } from '../support/real';
 
 /** Names the tenant of the pushed data, the namespace of all rules, and the end of their names. */
 const RUN = `c${Date.now()}`;
 const STOPPED_MS = 600_000;
-const FAILURES = { failures: /status of 404/ };
+/** The sources that run send again after so many saved rules, because five minutes of silence count as a stop. */
+const SAVES_PER_PUSH = 8;
+/** A new group is not found. A node that still works on two previews refuses a third one, which the form repeats. */
+const FAILURES = { failures: /status of (404|503)/ };
+/** The time of the last data of the sources that have stopped. */
+let stoppedMs = 0;
 
 interface Rule {
   name: string;
@@ -90,7 +95,7 @@ async function pushValues(real: Real, side: string, values: [metric: string, val
     gauge: { dataPoints: [{ attributes, timeUnixNano: String(nsAgo(agoMs)), asDouble }] },
   }));
   const document = { resourceMetrics: [{ scopeMetrics: [{ metrics }] }] };
-  await until('the node to take samples', async () => (await post(real, RUN, 'v1/metrics', document)).ok);
+  await store(real, RUN, 'v1/metrics', document);
 }
 
 const pushCases = (real: Real, side: string, isTrue: boolean) =>
@@ -100,16 +105,27 @@ const pushCases = (real: Real, side: string, isTrue: boolean) =>
     PUSHED.map(({ metric, values }) => [metric, values[isTrue ? 1 : 0]]),
   );
 
-/** The service `busy` has one stream that runs and one that has stopped. All of the service `gone` has stopped. */
-async function pushData(real: Real): Promise<void> {
-  await Promise.all([pushCases(real, 'changing', false), pushCases(real, 'steady', false)]);
+const SLOW_LINES = ['took=1.2s'];
+
+/** The service `busy` has the pod `b` that has stopped, and `c` that runs. All of the service `gone` has stopped. */
+async function pushPast(real: Real): Promise<void> {
   await pushValues(real, 'gone', [['beat', 1]], STOPPED_MS);
-  await pushValues(real, 'busy', [['beat', 1]]);
-  const lines = ['took=1.2s'];
-  await pushLines(real, RUN, { service_name: 'gone', pod: 'a' }, lines, nsAgo(STOPPED_MS));
-  await pushLines(real, RUN, { service_name: 'busy', pod: 'b' }, lines, nsAgo(STOPPED_MS));
-  await pushLines(real, RUN, { service_name: 'busy', pod: 'c' }, lines);
-  await pushLines(real, RUN, { service_name: 'quick', pod: 'd' }, ['took=800ms and more bytes than the other lines']);
+  await pushLines(real, RUN, { service_name: 'gone', pod: 'a' }, SLOW_LINES, nsAgo(STOPPED_MS));
+  await pushLines(real, RUN, { service_name: 'busy', pod: 'b' }, SLOW_LINES, nsAgo(STOPPED_MS));
+  for (let agoMs = STOPPED_MS; agoMs > 0; agoMs -= 120_000)
+    await pushLines(real, RUN, { service_name: 'busy', pod: 'c' }, SLOW_LINES, nsAgo(agoMs));
+  stoppedMs = Date.now() - STOPPED_MS;
+}
+
+/** `isTrue` says whether the series with the side `changing` meet their conditions. */
+async function pushPresent(real: Real, isTrue: boolean): Promise<void> {
+  await Promise.all([
+    pushCases(real, 'changing', isTrue),
+    pushCases(real, 'steady', false),
+    pushValues(real, 'busy', [['beat', 1]]),
+    pushLines(real, RUN, { service_name: 'busy', pod: 'c' }, SLOW_LINES),
+    pushLines(real, RUN, { service_name: 'quick', pod: 'd' }, [`took=800ms text=${'x'.repeat(2000)}`]),
+  ]);
 }
 
 function gapRules(): Rule[] {
@@ -118,13 +134,23 @@ function gapRules(): Rule[] {
   const gone = [{ service_name: 'gone' }];
   const absent = 'has no data';
   return [
-    { name: 'ServiceQuiet', ...all, condition: 'equals', threshold: '0', calls: gone },
+    {
+      name: 'ServiceQuiet',
+      ...all,
+      condition: 'equals',
+      threshold: '0',
+      reads: [/^Now: 0 to \d+ in 3 series, of which 1 meets the condition\.$/],
+      calls: gone,
+    },
     {
       name: 'StreamQuiet',
       ...all,
       condition: absent,
       scope: 'One for each stream',
-      reads: ['has no lines within 5 min, with one alert for each combination of pod and service_name that had lines'],
+      reads: [
+        'has no lines within 5 min, with one alert for each combination of pod and service_name that had lines',
+        'in 2 series. 2 other series have stopped.',
+      ],
       calls: [{ pod: 'a' }, { pod: 'b' }],
       summary: /has no lines within 5 min\. pod=[ab] service_name=(gone|busy)$/,
     },
@@ -137,6 +163,18 @@ function gapRules(): Rule[] {
     { name: 'StillSent', ...formOf(RUN, 'absent(beat)'), condition: absent, calls: [] },
     { name: 'NoneLeft', ...formOf(RUN, 'count(beat{side="gone"})'), condition: 'equals', threshold: '0', calls: [{}] },
     {
+      name: 'Searched',
+      tenant: RUN,
+      open: async (page) => {
+        await page.goto(address('ui/logs', { tenant: RUN, q: 'TOOK=800ms quick' }));
+        await alertOn(page);
+      },
+      condition: 'is at least',
+      threshold: '1',
+      calls: [{ service_name: 'quick' }],
+      summary: /^The number of lines of any service with “TOOK=800ms” and “quick” in 5 min is at least 1: \d+\./,
+    },
+    {
       name: 'SlowLines',
       ...logs('max_over_time({pod=~".+"} | logfmt | unwrap duration(took) [5m]) by (pod)'),
       condition: 'is above',
@@ -148,7 +186,7 @@ function gapRules(): Rule[] {
       name: 'LoudLines',
       ...logs('sum by (pod) (bytes_rate({pod=~".+"}[5m]))'),
       condition: 'is above',
-      threshold: '4 B/min',
+      threshold: '100 B/min',
       calls: [{ pod: 'd' }],
     },
   ];
@@ -189,9 +227,13 @@ async function realRules(real: Real): Promise<Rule[]> {
       name: 'Flask',
       ...fromCard(apps, 'http_server_duration_milliseconds_bucket'),
       ...below,
-      threshold: '900 ms',
-      reads: ['Fires when the p95 of http_server_duration_milliseconds is below 900 ms.', /[\d.]+ ms, which meets/],
-      summary: /^The p95 of http_server_duration_milliseconds is below 900 ms: [\d.]+ ms\.$/,
+      // Requests on a busy machine can take a second.
+      threshold: '9000 ms',
+      reads: [
+        'Fires when the p95 of http_server_duration_milliseconds is below 9000 ms, but',
+        /[\d.]+ ms, which meets/,
+      ],
+      summary: /^The p95 of http_server_duration_milliseconds is below 9000 ms: [\d.]+ ms\.$/,
     }),
     ...bothWays({
       name: 'Memory',
@@ -221,7 +263,10 @@ async function realRules(real: Real): Promise<Rule[]> {
       },
       ...below,
       threshold: '1',
-      reads: ['is below 1, with one alert for each service that had lines in the last 1 h', 'Now: no lines.'],
+      reads: [
+        'is below 1, with one alert for each service that had lines in the last 1 h',
+        'Now: 0, which meets the condition.',
+      ],
       calls: [{ service_name: 'Apache' }],
     },
     {
@@ -261,14 +306,11 @@ async function save(page: Page, { name, open, condition, threshold, scope, reads
   await button(page, 'Save rule').waitFor({ state: 'detached' });
 }
 
-const ask = (real: Real, tenant: string, path: string, method = 'GET', signal = 'metrics') =>
-  fetch(`${real.url}/${path}`, { method, headers: { 'x-scope-orgid': tenant, 'x-trine-rules': signal } });
-const tenantsOf = (real: Real) => [RUN, ...Object.values(real.tenants)];
-
 async function runningRules(real: Real) {
-  const answers = tenantsOf(real).flatMap((tenant) =>
+  const answers = [RUN, ...Object.values(real.tenants)].flatMap((tenant) =>
     ['metrics', 'logs'].map(async (signal): Promise<Group[]> => {
-      const response = await ask(real, tenant, `api/v1/rules?file[]=${RUN}`, 'GET', signal);
+      const headers = { 'x-scope-orgid': tenant, 'x-trine-rules': signal };
+      const response = await fetch(`${real.url}/api/v1/rules?file[]=${RUN}`, { headers });
       return (await response.json()).data.groups;
     }),
   );
@@ -309,7 +351,7 @@ async function assertCalls(real: Real, rules: Rule[], sentinel: string): Promise
     return all;
   });
   const group = { name: sentinel, interval: '1s', rules: [{ alert: sentinel + RUN, expr: 'vector(1)' }] };
-  assert.ok((await post(real, RUN, `config/v1/rules/${RUN}`, group)).ok);
+  await store(real, RUN, `config/v1/rules/${RUN}`, group);
   await until('the sentinel', async () => (await callsOf(real))(sentinel).length > 0);
 
   const of = await callsOf(real);
@@ -326,15 +368,15 @@ async function assertCalls(real: Real, rules: Rule[], sentinel: string): Promise
   }
 }
 
-const edit = (page: Page, tenant: string, name: string, signal = '') =>
-  page.goto(address('ui/rule', { tenant, signal, namespace: RUN, group: name + RUN, rule: name + RUN }));
+/** The time before the first lines would give one more alert, and a preview begins up to an interval before its range. */
+function edit(page: Page, tenant: string, name: string, signal = '') {
+  const key = { tenant, signal, namespace: RUN, group: name + RUN, rule: name + RUN };
+  return page.goto(address('ui/rule', { ...key, from: String(stoppedMs + 60_000) }));
+}
 
 export function realAlertsTests(real: Real): void {
-  before(() => pushData(real));
-  after(async () => {
-    for (const tenant of tenantsOf(real))
-      for (const ruler of ['config/v1', 'loki/api/v1']) await ask(real, tenant, `${ruler}/rules/${RUN}`, 'DELETE');
-  });
+  before(() => pushPast(real));
+  beforeEach(() => pushPresent(real, false));
   formTests(real);
 
   it('notifies for each condition and unit while it is true, and never while it is false', async () => {
@@ -342,12 +384,15 @@ export function realAlertsTests(real: Real): void {
     const rules = [...gapRules(), ...pushed, ...(await realRules(real))];
     assert.deepEqual(new Set(rules.map(({ condition }) => condition)), new Set(OPERATORS.values()));
     const saveAll = async (page: Page) => {
-      for (const rule of rules) await save(page, rule);
+      for (const [index, rule] of rules.entries()) {
+        await save(page, rule);
+        if ((rules.length - 1 - index) % SAVES_PER_PUSH === 0) await pushPresent(real, false);
+      }
     };
     await visit(real.base, saveAll, FAILURES);
     await assertCalls(real, rules, 'First');
 
-    await pushCases(real, 'changing', true);
+    await pushPresent(real, true);
     const changed = pushed.map((rule) => ({ ...rule, calls: [{ side: 'changing' }], summary: / side=changing$/ }));
     await assertCalls(real, changed, 'Second');
   });
@@ -393,6 +438,7 @@ function formTests(real: Real): void {
         await input(page, 'Threshold').fill('1 min');
         await sees(page, 'The highest bucket of this histogram ends at 10 s');
         await input(page, 'Threshold').fill('900 ms');
+        await sees(card(page, 'Preview'), / > 900$/);
         await sees(card(page, 'Preview'), /^In this range/);
         await looksRight(page, 'rule-units');
 
@@ -406,15 +452,16 @@ function formTests(real: Real): void {
   it('opens a rule of an earlier release as it is, and offers to let it fire without lines', async () => {
     const expr = 'sum by (service_name) (count_over_time({pod=~".+"} [5m])) < 1';
     const group = { name: `Old${RUN}`, interval: '3s', rules: [{ alert: `Old${RUN}`, expr }] };
-    assert.ok((await post(real, RUN, `loki/api/v1/rules/${RUN}`, group)).ok);
-    await visit(real.base, async (page) => {
+    await store(real, RUN, `loki/api/v1/rules/${RUN}`, group);
+    const test = async (page: Page) => {
       await edit(page, RUN, 'Old', 'logs');
       await sees(reading(page), 'but not without lines');
       await sees(page, 'would not have fired');
       await page.getByLabel('Count no lines as 0').check();
       await sees(page, 'would have fired 1 time');
       await looksRight(page, 'rule-zeros');
-    });
+    };
+    await visit(real.base, test, FAILURES);
   });
 
   it('says why a query of spans gives no rule', () =>

@@ -133,16 +133,16 @@ export function realLogsTests(real: Real): void {
 
   it('requires each word of a search, unless the words are quoted', () =>
     visit(real.base, async (page) => {
-      const countOf = (...patterns: RegExp[]) =>
-        linesOfJob(real, 'OpenSSH').filter((line) => patterns.every((pattern) => pattern.test(line))).length;
+      const hasBoth = (line: string) => ['failed', 'root'].every((word) => line.toLowerCase().includes(word));
+      const count = linesOfJob(real, 'OpenSSH').filter(hasBoth).length;
       await page.goto(logsOf(real, real.tenants.files, { q: '{job="OpenSSH"} | drop filename' }));
       await page.getByLabel('Search these logs').fill('failed root');
       await page.keyboard.press('Enter');
-      await seesCount(page, countOf(/failed/i, /root/i));
+      await seesCount(page, count);
       await looksRight(page, 'logs-search');
       await link(page, 'Search only lines').click();
       await sees(page.getByLabel('LogQL query'), '"(?i)root"');
-      await seesCount(page, countOf(/failed/i, /root/i));
+      await seesCount(page, count);
       await search(page, 'OpenSSH "root failed"');
       await sees(page, 'No line matches in this range.');
     }));
@@ -200,6 +200,14 @@ export function realLogsTests(real: Real): void {
       }
     });
   });
+
+  it('says that there are no lines in a tenant that has only metrics', () =>
+    visit(real.base, async (page) => {
+      await page.goto(logsOf(real, real.tenants.hosts, { q: 'KeyError' }));
+      await sees(page, 'No line matches in this range.');
+      assert.equal(await link(page, 'Older logs').count(), 0);
+      await looksRight(page, 'logs-none');
+    }));
 
   it('has one name for a level, and no carriage return at the end of a line or a pattern', () =>
     visit(real.base, async (page) => {
