@@ -92,6 +92,15 @@ class Manual(unittest.TestCase):
     def test_every_page_lies_within_two_links_of_the_index(self) -> None:
         self.assertEqual(set(DOCS.rglob("*.md")) - pages_near_index(), set())
 
+    def test_each_example_shows_some_of_its_output(self) -> None:
+        blank = [
+            f"{page.relative_to(ROOT)}:{step.line}"
+            for page in [*ROOT.glob("*.md"), *DOCS.rglob("*.md")]
+            for step in steps_of(page)
+            if step.shown and not step.shown.strip("…\n ")
+        ]
+        self.assertEqual(blank, [])
+
     def test_the_gate_or_a_slice_runs_each_page_with_examples(self) -> None:
         [gate] = re.findall(r"^ +\.ci/manual (.*)$", (ROOT / ".ci/run").read_text(), re.M)
         slices = re.findall(r"^slice-\d+ +manual:(\S+)", (ROOT / "chaos-tests/tiers.txt").read_text(), re.M)
