@@ -10,6 +10,7 @@ import {
   type Tally,
   talliesOf,
   variedKinds,
+  withDistinctTypes,
 } from '../model/error-groups';
 import {
   countQuery,
@@ -109,18 +110,28 @@ async function countRest(ask: Ask, source: Source, scope: Scope): Promise<{ rest
   }
 }
 
+/** Counts kinds of different types. Each query reads all spans, so one query counts them all if it can. */
+async function countKinds(ask: Ask, source: Source, scope: Scope, kinds: ErrorKind[]): Promise<Answer[]> {
+  if (kinds.length > 1 && (source === 'spans' || source === 'traces')) {
+    const patterns = new Map(kinds.map(({ types, pattern }) => [types[0], pattern]));
+    const { tallies, isCut } = await count(ask, source, { ...scope, among: kinds });
+    const named = tallies.map((tally) => ({ ...tally, pattern: patterns.get(tally.type) ?? '', text: undefined }));
+    // A span with several exceptions has the type of its first, which tells nothing about the kind.
+    if (!isCut && tallies.every(({ type }) => patterns.has(type))) return [{ tallies: named, isCut }];
+  }
+  return Promise.all(kinds.map((only) => count(ask, source, { ...scope, only })));
+}
+
 async function countSource(ask: Ask, source: Source, scope: Scope, countsTraces: boolean): Promise<Answer[]> {
   const { rest, apart } = await countRest(ask, source, scope);
+  const lists = withDistinctTypes(apart);
   // Two patterns may match one message, which then counts for the first.
-  const scopes = apart.map((only, index) => ({
-    ...scope,
-    only,
-    without: apart.slice(0, index).filter(({ types }) => types[0] === only.types[0]),
-  }));
-  const more = scopes.map((one) => count(ask, source, one));
+  const countApart = (ofSource: Source) =>
+    lists.map((kinds, index) => countKinds(ask, ofSource, { ...scope, without: lists.slice(0, index).flat() }, kinds));
+  const more: Promise<Answer | Answer[]>[] = countApart(source);
   if (countsTraces && source === 'spans' && rest.tallies.length + apart.length > 0)
-    more.push(...[...scopes, { ...scope, without: apart }].map((one) => count(ask, 'traces', one)));
-  return [rest, ...(await Promise.all(more))];
+    more.push(...countApart('traces'), count(ask, 'traces', { ...scope, without: apart }));
+  return [rest, ...(await Promise.all(more)).flat()];
 }
 
 /** Joins the answers of sources. A limit that refuses one source, such as a required label, does not hide the others. */

@@ -61,6 +61,13 @@ export function variedKinds(tallies: Tally[], messagesMin: number): ErrorKind[] 
   return varied.sort((a, b) => b.size - a.size).map(({ kind }) => kind);
 }
 
+/** Divides kinds into few lists in which no type occurs twice. Kinds of one type keep their order. */
+export function withDistinctTypes(kinds: ErrorKind[]): ErrorKind[][] {
+  const byType = [...grouped(kinds, ({ types }) => types[0] ?? '').values()];
+  const length = Math.max(0, ...byType.map((ofType) => ofType.length));
+  return Array.from({ length }, (_, index) => byType.flatMap((ofType) => ofType[index] ?? []));
+}
+
 export function countsOf(tallies: Tally[]): Counts {
   const counts: Counts = {};
   for (const { source, count } of tallies) counts[source] = (counts[source] ?? 0) + count;

@@ -26,6 +26,8 @@ export interface Scope {
   /** Whether only spans with the status error count. */
   isFailed?: boolean;
   only?: ErrorKind;
+  /** Kinds of spans that one query counts. Each has one type, which no other has. */
+  among?: ErrorKind[];
   without?: ErrorKind[];
   /** Whether the spans of the one kind are still counted by their messages. */
   isByMessage?: boolean;
@@ -76,7 +78,7 @@ function spanCondition(source: Source, { types, pattern }: ErrorKind): string {
   return `${either(types.flatMap(isType), '||')} && ${either(isMessage, '||')}`;
 }
 
-function spansQuery(source: Source, { service, isFailed, only, without = [] }: Scope): string {
+function spansQuery(source: Source, { service, isFailed, only, among, without = [] }: Scope): string {
   const conditions = [
     service !== undefined && `${SERVICE} = ${quoted(service)}`,
     isFailed && FAILED,
@@ -84,6 +86,11 @@ function spansQuery(source: Source, { service, isFailed, only, without = [] }: S
     // A condition on the message implies this one.
     source !== 'statuses' && !only?.pattern && HAS_EXCEPTION,
     only && spanCondition(source, only),
+    among &&
+      either(
+        among.map((kind) => `(${spanCondition(source, kind)})`),
+        '||',
+      ),
     ...without.map((kind) => `!(${spanCondition(source, kind)})`),
   ];
   return `{ ${conditions.filter(Boolean).join(' && ')} }`;
@@ -122,7 +129,8 @@ export function countQuery(source: Source, scope: Scope, rangeMs: number): strin
     const masking = scope.only ? '' : ` | ${formatted('exception_message', maskingTemplate('exception_message'))}`;
     return `topk(${LOG_SERIES_MAX}, sum by (${by}) (count_over_time(${linesQuery(source, scope)}${masking} [${rangeMs}ms])))`;
   }
-  const ofText = source === 'statuses' ? ['statusMessage', ...HTTP_STATUS_FIELDS] : [EXCEPTION_TYPE, EXCEPTION];
+  const ofException = scope.among ? [EXCEPTION_TYPE] : [EXCEPTION_TYPE, EXCEPTION];
+  const ofText = source === 'statuses' ? ['statusMessage', ...HTTP_STATUS_FIELDS] : ofException;
   // A span with an exception and another event passes the filter for statuses. Only its labels give it away.
   const always = source === 'statuses' ? [EXCEPTION_TYPE, EXCEPTION] : [SERVICE];
   const stage = `count_over_time() by (${[...always, ...(scope.only && !scope.isByMessage ? [] : ofText)].join(', ')})`;

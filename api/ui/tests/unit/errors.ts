@@ -11,6 +11,7 @@ import {
   type Tally,
   talliesOf,
   typeName,
+  withDistinctTypes,
 } from '../../src/model/error-groups';
 import type { Source } from '../../src/model/error-queries';
 import { patternOf, patternRegex, VARIANTS_MIN, widener } from '../../src/model/message-pattern';
@@ -122,4 +123,10 @@ it('keeps an empty type in the address of a group', () => {
   const { type } = groupParams({ service: 'shop', types: ['', 'Error'], pattern: '' });
   assert.deepEqual(keyOfParams(new URLSearchParams(type.map((one) => ['type', one]))).types, ['Error', '']);
   assert.deepEqual(keyOfParams(new URLSearchParams()), { service: '', types: [''], pattern: '' });
+});
+
+it('puts kinds of one type into different queries, in their order', () => {
+  const kinds = ['A1', 'B2', 'A3', 'C4', 'A5'].map(([type = '', pattern = '']) => ({ types: [type], pattern }));
+  const patterns = withDistinctTypes(kinds).map((list) => list.map(({ pattern }) => pattern).join(''));
+  assert.deepEqual([patterns, withDistinctTypes([])], [['124', '3', '5'], []]);
 });

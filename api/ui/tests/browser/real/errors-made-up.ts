@@ -156,6 +156,8 @@ export function madeUpErrorsTests(real: Real): void {
     const rare = thrown('Rare', 'once', { resource: { 'service.name': 'zoo' } });
     await pushThrown(real, tenant, 'spans', [
       ...many(10_050, (index) => thrown('Lost', `order ${index}`)),
+      ...many(40, (index) => thrown('Lost', `cart ${index}`)),
+      ...many(30, (index) => thrown('Late', `order ${index}`)),
       thrown('Lost', 'no order'),
       rare,
     ]);
@@ -168,6 +170,8 @@ export function madeUpErrorsTests(real: Real): void {
     await visit(real.base, async (page) => {
       await page.goto(address('ui/errors', { tenant }));
       assert.deepEqual((await counts(page)).sort(), [
+        ['Late order <_>', '30'],
+        ['Lost cart <_>', '40'],
         ['Lost no order', '1'],
         ['Lost order <_>', '10,050'],
         ['Rare once', '1'],
@@ -178,6 +182,8 @@ export function madeUpErrorsTests(real: Real): void {
       const rows = (await cellsOf(card(page, 'Errors'))).map(([count, text = '']) => [count, text.split('\n')[0]]);
       assert.deepEqual(rows, [
         ['10,050', 'Lost: order <_>'],
+        ['40', 'Lost: cart <_>'],
+        ['30', 'Late: order <_>'],
         ['1', 'Lost: no order'],
       ]);
 
