@@ -31,7 +31,10 @@ QUESTIONS = {
     "How do I upgrade without downtime?": ("operations/upgrades.md#restart-one-node-at-a-time", "trine admin may-stop"),
     "What do I do when a node has lost its disk?": ("operations/recovery.md#nodes", "empty data directory"),
     "Does a 429 lose data?": ("operations/troubleshooting.md#replies-to-clients-that-send-data", "retry_on_http_429"),
-    "Which metric has so many series?": ("operations/cardinality.md#find-the-source-of-too-many-series", "trine admin cardinality"),
+    "Which metric has so many series?": (
+        "operations/cardinality.md#find-the-source-of-too-many-series",
+        "trine admin cardinality",
+    ),
     "How do I stop a running query?": ("operations/slow-queries.md#running-queries", "--stop"),
 }
 
