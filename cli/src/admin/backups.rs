@@ -215,7 +215,7 @@ async fn restore(client: &Client, request: &OperationRequest, follow: FollowFlag
         out::line(deletions(&[operation.open_deletions.as_slice(), operation.deletions.as_slice()].concat()))?;
         operation.warnings.iter().try_for_each(|warning| out::line(format_args!("WARNING: {}", printable(warning))))?;
         out::line(
-            "A restored cluster sends no alerts and accepts no restored token, and no data expire. Make sure that the old \
+            "A restored cluster sends no alerts and accepts no restored token, and no data expires. Make sure that the old \
              cluster is stopped and that the retention is long enough, and then run `trine backup confirm`.",
         )?;
     }
