@@ -124,8 +124,14 @@ export function clusterTests(): void {
         await sees(page, missing);
         await sees(page, /^Replicas of a shard1 of 3$/);
         await looksRight(page, 'cluster-killed');
-        for (const name of ['Rebalance', 'Cardinality', 'Ledger']) {
+        for (const [section, name] of [
+          ['Cluster', 'Rebalance'],
+          ['Ingest', 'Cardinality'],
+          ['Ingest', 'Ledger'],
+        ] as const) {
+          await link(page, section).click();
           await link(page, name).click();
+          await page.getByRole('heading', { level: 1, name }).waitFor();
           await sees(page, missing);
         }
 

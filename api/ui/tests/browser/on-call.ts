@@ -68,6 +68,12 @@ async function writeAlertFromGraph(page: Page): Promise<void> {
   await input(page, 'Name').fill(ALERT);
   await input(page, 'Threshold').fill('250 MiB');
   await sees(card(page, 'Preview'), '> 262144000');
+  const reading = card(page, 'Rule in words');
+  await sees(
+    reading,
+    /^Fires when container_memory\w+\{.*\} is above 250 MiB for 5 min, with one alert for each series\.$/,
+  );
+  await sees(reading, /^At the end of the range: [\d.]+ MiB, which (meets|does not meet) the condition\.$/);
   // The range has three leaks. Each one ends with a restart before the default `for` is over.
   await sees(page, 'would only have been pending');
   await input(page, 'For').fill('0s');
@@ -155,7 +161,8 @@ export function onCallTests(): void {
       view.shown = page.url();
       view.shared = await saveView(page);
     };
-    await visit(base, onCall, { failures: /status of 40[14]/ });
+    // A node that still works on two previews refuses a third one, which the form repeats.
+    await visit(base, onCall, { failures: /status of (40[14]|503)/ });
     const reader = async (page: Page) => {
       await signIn(page, view.shared, tokens.reader);
       await page.waitForURL((url) => url.href.startsWith(view.shown));
