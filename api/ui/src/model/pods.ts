@@ -38,7 +38,8 @@ export interface Pod extends Partial<Record<PodFigure, number>> {
   isOnHostNetwork?: boolean;
 }
 
-export type PodAnswers = Partial<Record<PodFigure | 'info' | 'phase' | 'waiting' | 'unready' | 'seen', Reading[]>>;
+type PodFact = 'info' | 'phase' | 'waiting' | 'unready' | 'seen' | 'wholeCpu' | 'wholeMemory';
+export type PodAnswers = Partial<Record<PodFigure | PodFact, Reading[]>>;
 
 export const OF_KUBE = '{__name__=~"kube_pod_info|kube_pod_container_status_restarts_total"}';
 export const OF_CADVISOR = 'container_memory_working_set_bytes{pod!=""}';
@@ -101,14 +102,14 @@ function kubeQueries(selection: Selection) {
 export function podQueries(selection: Selection, lookbackS: number) {
   const cadvisor = cadvisorQueries(selection, currentRate);
   const { by, select, restarts } = kubeQueries(selection);
-  const total = (query: (level: string[]) => string) =>
-    `sum ${cadvisor.by()} (${query(CONTAINERS)}) or sum ${cadvisor.by()} (${query(WHOLE_POD)})`;
+  const sum = (query: string) => `sum ${cadvisor.by()} (${query})`;
+  const total = (query: (level: string[]) => string) => `${sum(query(CONTAINERS))} or ${sum(query(WHOLE_POD))}`;
   const waiting = (kind: string) => `group ${by('reason')} (${select(`${kind}_status_waiting_reason`)} == 1)`;
   const memory = metricSelector('container_memory_working_set_bytes', ['pod!=""', ...equalTo(selection.labels)]);
   return {
     first: {
-      cpu: total(cadvisor.cpu),
-      memory: total(cadvisor.memory),
+      cpu: sum(cadvisor.cpu(CONTAINERS)),
+      memory: sum(cadvisor.memory(CONTAINERS)),
       info: `group ${by('node', 'host_network')} (${select('info')})`,
       phase: `group ${by('phase')} (${select('status_phase')} == 1)`,
       waiting: `${waiting('container')} or ${waiting('init_container')}`,
@@ -116,6 +117,9 @@ export function podQueries(selection: Selection, lookbackS: number) {
       restarts: `sum ${by()} (${restarts})`,
     },
     later: {
+      // Few pods lack the series of their containers, so the first rows do not wait for these two.
+      wholeCpu: sum(cadvisor.cpu(WHOLE_POD)),
+      wholeMemory: sum(cadvisor.memory(WHOLE_POD)),
       disk: total(cadvisor.disk),
       diskIo: total(cadvisor.diskIo),
       received: cadvisor.traffic('receive'),
@@ -154,7 +158,13 @@ function healthOf(status = 'Running'): Pod['health'] {
 }
 
 /** Returns the pods with problems first, and then the others by their CPU. */
-export function podsOf(layout: Layout, answers: PodAnswers): Pod[] {
+export function podsOf(layout: Layout, { wholeCpu = [], wholeMemory = [], ...others }: PodAnswers): Pod[] {
+  // The last reading of a pod counts, so the sum of its containers comes after the figure of the whole pod.
+  const answers = {
+    ...others,
+    cpu: wholeCpu.concat(others.cpu ?? []),
+    memory: wholeMemory.concat(others.memory ?? []),
+  };
   const pods = new Map<string, Pod>();
   const each = (readings: Reading[] | undefined, adds: boolean, change: (pod: Pod, reading: Reading) => void) => {
     for (const reading of readings ?? []) {

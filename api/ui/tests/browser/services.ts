@@ -178,6 +178,11 @@ async function checkGroups(page: Page, demo: Demo, name: string): Promise<void> 
     (await cellsOf(card(page, 'Errors'))).map(([count, text]) => [text?.split('\n')[0], numberOf(count)]).sort(),
     [...errors].map(([text, spans]) => [text, spans.length]).sort(),
   );
+  for (const [text, spans] of errors) {
+    const row = card(page, 'Errors').getByRole('row').filter({ hasText: text });
+    await row.scrollIntoViewIfNeeded();
+    for (const operation of new Set(spans.map((span) => span.name))) await sees(row, operation);
+  }
 }
 
 /** Compares each row with a span of the trace that it links to, and returns these spans. */

@@ -161,3 +161,14 @@ it('opens the form of a rule with a threshold for each graph of a host and a pod
     );
   }
 });
+
+it('takes the figures of a whole pod only if its containers have none', () => {
+  const [usual, bare] = [{ pod: 'usual' }, { pod: 'bare' }];
+  const whole = [...at(3, usual), ...at(1, bare)];
+  const answers = { cpu: at(2, usual), memory: at(2, usual), wholeCpu: whole, wholeMemory: whole };
+  const pods = podsOf({ scope: [], exported: [] }, answers);
+  assert.deepEqual(
+    pods.map(({ name, cpu, memory }) => `${name} ${cpu} ${memory}`),
+    ['usual 2 2', 'bare 1 1'],
+  );
+});

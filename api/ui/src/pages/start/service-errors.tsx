@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { countErrors } from '../../api/error-counts';
 import { spanMetrics } from '../../api/traces';
 import { count } from '../../core/format';
-import { grouped } from '../../core/frame';
+import { grouped, total } from '../../core/frame';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
@@ -23,14 +23,33 @@ const NAMES_SHOWN = 3;
 /** Longer texts, such as stack traces, are folded. */
 const TEXT_LENGTH_SHOWN = 600;
 
-const spansCount = ({ counts }: ErrorGroup): number => occurrences(counts).count;
+/** The failed spans with one text. A caller may have the text in its status, and its own request in an exception. */
+interface Row {
+  text: string;
+  count: number;
+  query: string;
+  exception?: ErrorGroup;
+}
+
+function rowOf([text, groups]: [string, ErrorGroup[]]): Row {
+  const queries = groups.map(queryOf);
+  return {
+    text,
+    count: total(groups.map(({ counts }) => occurrences(counts).count)),
+    query:
+      queries.length > 1
+        ? `{ ${queries.map((one) => `(${one.slice(1, -1).trim()})`).join(' || ')} }`
+        : queries.join(''),
+    exception: groups.find(({ counts }) => counts.spans),
+  };
+}
 
 async function load(ask: Ask, service: string) {
   const { tallies, incomplete, faults } = await countErrors(ask, ['spans', 'statuses'], { service, isFailed: true });
-  // A span is in only one of the two sources, so their groups stay apart.
+  // A span is in only one of the two sources, so their counts add up.
   const groups = [...grouped(tallies, ({ source }) => source).values()].flatMap(errorGroups);
   return {
-    groups: groups.sort((a, b) => spansCount(b) - spansCount(a)),
+    rows: [...grouped(groups, textOf)].map(rowOf).sort((a, b) => b.count - a.count),
     faults,
     isCut: incomplete.length > faults.length,
   };
@@ -50,25 +69,25 @@ function textOf(group: ErrorGroup): string {
 export function Errors({ service, requests, links }: { service: string; requests: string; links?: Links }) {
   const { link } = useView();
   const loaded = useLoad([service], (ask) => load(ask, service));
-  const traces = (group: ErrorGroup) => link('ui/traces', { q: queryOf(group) });
-  const error = (group: ErrorGroup) => (
+  const traces = ({ query }: Row) => link('ui/traces', { q: query });
+  const error = (row: Row) => (
     <div class="error-group">
-      <Message text={textOf(group)} href={group.counts.spans ? link('ui/errors', groupParams(group)) : traces(group)} />
-      <Places service={service} query={queryOf(group)} links={links} />
+      <Message text={row.text} href={row.exception ? link('ui/errors', groupParams(row.exception)) : traces(row)} />
+      <Places service={service} query={row.query} links={links} />
     </div>
   );
-  const spans = (group: ErrorGroup) => (
-    <a href={traces(group)} title="Show the traces">
-      {count(spansCount(group))}
+  const spans = (row: Row) => (
+    <a href={traces(row)} title="Show the traces">
+      {count(row.count)}
     </a>
   );
-  const columns: Column<ErrorGroup>[] = [
+  const columns: Column<Row>[] = [
     { name: 'Spans', look: 'number', cell: spans },
     { name: 'Error', look: 'wide', cell: error },
   ];
   const tools = (
     <>
-      {loaded.data?.groups[0] && (
+      {loaded.data?.rows[0] && (
         <a href={link('ui/traces', { q: requests, show: 'failed' })}>Compare failed with good</a>
       )}
       <a href={link('ui/errors', { service })}>All exceptions</a>
@@ -77,12 +96,12 @@ export function Errors({ service, requests, links }: { service: string; requests
   return (
     <Card title="Errors" tools={tools}>
       <Result of={loaded}>
-        {({ groups, faults, isCut }) => (
+        {({ rows, faults, isCut }) => (
           <>
             <Notices tone="bad" texts={faults} />
             <Notices tone="warn" texts={[isCut ? `${TOO_MANY_MESSAGES} Choose a shorter range.` : undefined]} />
             {faults.length === 0 && (
-              <Table rows={groups} columns={columns} first={5} empty="No span has failed in this range." />
+              <Table rows={rows} columns={columns} first={5} empty="No span has failed in this range." />
             )}
           </>
         )}

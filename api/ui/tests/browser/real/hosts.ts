@@ -154,7 +154,7 @@ async function checkFullestDisk(real: Real): Promise<void> {
   const name = `Disk${Date.now()}`;
   const scrape = await recentScrape(real);
   const gauges = gaugesOf(scrape.page);
-  await visit(real.base, async (page) => {
+  const alertOnDisk = async (page: Page) => {
     await page.goto(opened('', real.tenants.hosts, scrape.timeMs));
     await sees(card(page, 'Targets that are down'), real.downTarget);
     await card(page, 'Hosts').waitFor();
@@ -191,7 +191,9 @@ async function checkFullestDisk(real: Real): Promise<void> {
     assert.deepEqual([labels.instance, labels.mountpoint], [new URL(real.exporter).host, mount]);
     await page.goto(hostUrl);
     await link(card(page, 'Alerts'), name).waitFor();
-  });
+  };
+  // Saving reads the group first, which does not exist yet.
+  await visit(real.base, alertOnDisk, { failures: /status of 404/ });
 }
 
 const host = (name: string, cpu: number, memory: number, disk: number): HostFacts => ({
