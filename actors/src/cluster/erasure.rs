@@ -143,7 +143,7 @@ fn copies_outside(meta: &MetaState, signal: Option<Signal>) -> Vec<String> {
     outside.push("snapshots and quarantined files, until they expire".to_owned());
     outside.push("queries that have quoted the data, in nodes' logs of level debug or from before 0.4.0".to_owned());
     if signal.is_some() {
-        outside.push("rules, saved views and notes of usage that quote the data".to_owned());
+        outside.push("rules, saved views and usage records that quote the data".to_owned());
     }
     if meta.level < Level::FOURTH && signal != Some(Signal::Metrics) {
         let missed = if signal == Some(Signal::Logs) {
