@@ -61,7 +61,7 @@ const PYTHON_FRAMES = String.raw`(?s)^Traceback.*\n  File [^\n]*\n(?:  [^\n]*\n)
 const PYTHON_MESSAGE = formatted(
   'exception_message',
   `{{ $end := regexReplaceAll ${quoted(PYTHON_FRAMES)} .exception_stacktrace "" }}` +
-    '{{ if eq $end .exception_stacktrace }}{{ .exception_message }}{{ else }}{{ $end }}{{ end }}',
+    '{{ if and (trim $end) (ne $end .exception_stacktrace) }}{{ $end }}{{ else }}{{ .exception_message }}{{ end }}',
 );
 
 export const isOfLogs = (source: Source): boolean => source === 'metadata' || source === 'fields';

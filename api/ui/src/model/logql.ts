@@ -58,7 +58,11 @@ export const isSearch = (input: string): boolean =>
 export function queryOfInput(input: string): string {
   const text = input.trim();
   if (!text) return ALL_STREAMS;
-  return isSearch(text) ? withSearch(ALL_STREAMS, text) : text;
+  if (isSearch(text)) return withSearch(ALL_STREAMS, text);
+  // The box already has a selector, so users type their words behind it. In LogQL, only an operator can follow there.
+  const { before, after = '' } = splitSelector(text) ?? {};
+  const hasWords = before === '' && /^\s*[\p{L}\p{N}"“„]/u.test(after);
+  return hasWords ? withSearch(text.slice(0, -after.length), after.trim()) : text;
 }
 
 interface QueryFilter {

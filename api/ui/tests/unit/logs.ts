@@ -65,6 +65,9 @@ it('takes plain text as a search, and LogQL as it is', () => {
       String.raw` | __text=~"(?is).*a\\.\"b.*" | __text=~"(?is)[^¦]*502.*|.*\\b502\\b.*" | drop __text`,
   );
   assert.equal(queryOfInput('""'), ALL_STREAMS);
+  assert.equal(queryOfInput(`${ALL_STREAMS}failed "for root"`), queryOfInput('failed "for root"'));
+  for (const logql of ['{a="} b"}', '{a="b"} != "c"', '{a="b"} # c', 'rate({a="b"}[1m])'])
+    assert.equal(queryOfInput(logql), logql);
 });
 
 it('splits a search into words, phrases and trace ids', () => {
