@@ -66,6 +66,7 @@ export function madeUpErrorsTests(real: Real): void {
     ]);
     await pushThrown(real, tenant, 'logs', [
       thrown('Refused', '111', { stack }),
+      thrown('Bare', 'no mailbox', { stack: stack.replace(/net\.Refused.*/, 'Bare') }),
       ...many(2, () => thrown('Error', 'write EPIPE')),
       ...many(9, () => thrown('Sampled', '')),
     ]);
@@ -73,6 +74,7 @@ export function madeUpErrorsTests(real: Real): void {
       await page.goto(address('ui/errors', { tenant }));
       const expected = [
         ['Sampled', '≥ 9'],
+        ['Bare no mailbox', '1'],
         ['BadItem item <_>', '3'],
         ['EPIPE, Error write EPIPE', '2'],
         ['Retry no answer', '≥ 1'],
