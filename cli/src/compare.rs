@@ -41,8 +41,8 @@ use self::side::{Side, Sides};
 use self::template::Values;
 use crate::client::block_on;
 use crate::client::connection::Connection;
+use crate::client::node::Node;
 use crate::client::remote::{Access, Remote};
-use crate::client::tenants::empty_tenant;
 use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms, seconds};
 use crate::transfer::Range;
@@ -156,9 +156,9 @@ pub fn run(flags: &CompareFlags) -> Result<(), Error> {
     }
     out::document(flags.json, &report, || report.table())?;
     let Some(objection) = report.objection() else { return Ok(()) };
-    let client = flags.node.client()?;
-    let hint = block_on(async { Ok(empty_tenant(&client, flags.node.tenant()).await) })?;
-    Err(Error::Query(objection + &hint.unwrap_or_default()))
+    // A system that was given up gets no further request.
+    let hint = if report.has_failures() { String::new() } else { Node::new(&flags.node)?.empty_tenant()? };
+    Err(Error::Query(objection + &hint))
 }
 
 /// Asks one query at a time, which spares the old system and keeps the latencies free of queueing.

@@ -150,6 +150,9 @@ fn delete(node: &Node, signal: &str, selection: &Selection) -> Result<(), Error>
             let has_range = new.start_ms.or(new.end_ms).is_some();
             out::document(selection.json, &receipt, || text::receipt(&receipt, has_range))?;
         }
+        if new.dry_run && !selection.json && receipt.is_empty() && ids.as_slice().is_empty() {
+            node.empty_tenant()?.lines().skip(1).try_for_each(out::note)?;
+        }
         // Deleted traces are hidden, so the same query finds the next ones.
         let has_more = receipt.has_more && !new.dry_run && !receipt.is_empty();
         if !has_more && ids.as_slice().is_empty() {

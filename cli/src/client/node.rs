@@ -3,7 +3,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 
 use crate::client::connection::Connection;
-use crate::client::{Client, block_on};
+use crate::client::{Client, block_on, tenants};
 use crate::error::Error;
 
 /// A node that is asked for a tenant.
@@ -61,6 +61,11 @@ impl Node {
     pub(crate) async fn ask<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
         let reply = self.send(request).await?;
         reply.json().await.map_err(|error| self.unexpected(error))
+    }
+
+    /// Returns further lines for a message if other tenants have data, and this one has none. Blocks.
+    pub(crate) fn empty_tenant(&self) -> Result<String, Error> {
+        block_on(async { Ok(tenants::empty_tenant(&self.client, self.tenant.as_deref()).await.unwrap_or_default()) })
     }
 
     /// Asks a route that release 0.2.0 lacks, and blocks until it answers.

@@ -140,6 +140,11 @@ impl Report {
         (!has_data).then(|| "no query found data; check the tenants, the range and the variables".to_owned())
     }
 
+    /// Whether a system has failed for some query.
+    pub(super) fn has_failures(&self) -> bool {
+        self.failed > 0
+    }
+
     fn entries(&self) -> impl Iterator<Item = (&Source, &Entry)> {
         self.sources.iter().flat_map(|source| source.queries.iter().map(move |entry| (source, entry)))
     }

@@ -170,6 +170,11 @@ async fn lines_are_counted_up_to_now(shell: &Shell) {
     let range = shell.run(0, &format!("{count} --step 10m --format csv")).0;
     assert!(range.starts_with("app,timestamp,value\n") && range.ends_with(",1\n"), "{range}");
     assert_ends_by_now(&range);
+    shell.says(
+        0,
+        "delete logs '{app=\"new\"}' --tenant opps --dry-run",
+        "\"opps\" has no data in Trine; check --tenant",
+    );
 }
 
 fn settings_are_looked_up(shell: &Shell) {
