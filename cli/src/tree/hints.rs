@@ -61,6 +61,7 @@ const WORDS: &[(&str, &str, &[&str])] = &[
     ("", "scrape scraping", &["`trine targets` lists the scraped targets"]),
     ("", "snapshot snapshots", &["`trine backup create` backs the cluster up"]),
     ("", "dashboard dashboards", &["`trine grafana` gives Grafana data sources and dashboards"]),
+    ("", "remove rm decommission", &["`trine admin drain NODE` empties a node, which you can then stop"]),
     ("", "mute", &["`trine silence add` silences alerts"]),
     ("", "migrate", &["`trine import` copies the data of an old system"]),
     ("", "cost costs size", &["`trine usage` shows the bytes of each metric, stream and operation"]),
@@ -131,6 +132,9 @@ pub(super) fn tips(place: &Place<'_>, settings: &[&str]) -> Vec<String> {
     }
     if is_top {
         return vec!["`trine --help` and `trine admin --help` list the commands".to_owned()];
+    }
+    if name == "query" {
+        return vec!["name the language before the query: promql, logql or traceql".to_owned()];
     }
     let has_verbs = ["add", "list", "remove"].iter().all(|verb| place.command.find_subcommand(verb).is_some());
     Vec::from_iter(has_verbs.then(|| "the usual verbs are add, list and remove".to_owned()))

@@ -91,6 +91,8 @@ fn an_unknown_word_leads_to_its_command() {
         ("trine admin settings sett a=b", &["`trine admin settings set`"]),
         ("trine admin limits remove a", &["NAME=off"]),
         ("trine delete remove 7", &["`trine delete cancel ID`"]),
+        ("trine admin remove node-2", &["`trine admin drain NODE`"]),
+        ("trine query {a=`b`}", &["promql, logql or traceql"]),
         ("trine xyzzy", &["`trine --help`"]),
     ] {
         let tips = tips(line);
