@@ -60,3 +60,6 @@ export async function signOut(): Promise<void> {
   await fetch(urlOf('logout'), { method: 'POST', redirect: 'manual' });
   location.assign(urlOf(''));
 }
+
+export const mayReadAllTenants = ({ access }: Overview): boolean =>
+  !access.required || access.admin || (access.read && access.all_tenants);

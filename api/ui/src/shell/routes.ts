@@ -1,6 +1,6 @@
 // The pages with their addresses.
 import type { FunctionComponent } from 'preact';
-import type { Overview } from '../api/overview';
+import { mayReadAllTenants, type Overview } from '../api/overview';
 import { AlertPage } from '../pages/alerts/alert';
 import { AlertsPage } from '../pages/alerts/alerts';
 import { RuleFormPage } from '../pages/alerts/rule-form';
@@ -108,9 +108,8 @@ export const ROUTES: Route[] = [
 export const routeOf = (path: string): Route | undefined =>
   ROUTES.find((route) => (route.path.endsWith('*') ? path.startsWith(route.path.slice(0, -1)) : route.path === path));
 
-export function isAllowed({ needs }: Route, { access }: Overview): boolean {
-  if (!access.required) return true;
-  return needs === 'all_tenants' ? access.admin || (access.read && access.all_tenants) : access[needs];
+export function isAllowed({ needs }: Route, overview: Overview): boolean {
+  return needs === 'all_tenants' ? mayReadAllTenants(overview) : !overview.access.required || overview.access[needs];
 }
 
 /** Returns the pages of a section that the user may open. */

@@ -45,7 +45,7 @@ export function AlertPage() {
             </>
           ) : (
             <Empty>
-              This rule is not running. A new rule appears here within seconds.{' '}
+              A new rule starts within seconds, and then appears here. No running rule has this name yet.{' '}
               <a href={link('alerts')}>Show all alerts</a>.
             </Empty>
           )

@@ -61,6 +61,7 @@ function Episodes({ episodes, failures, error, endMs }: Backtest) {
           {fired.length > 0 ? `have fired ${counted(fired.length, 'time')}` : 'not have fired'}.
         </strong>
         {pending > 0 && ` ${counted(pending, 'alert')} would only have been pending.`}
+        {episodes.length === 0 && ' The preview evaluates once per interval, so it can miss the newest data.'}
       </p>
       {fired.length > 0 && (
         <Table

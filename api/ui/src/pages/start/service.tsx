@@ -67,6 +67,11 @@ function ServiceView({ name }: { name: string }) {
         <a class="button" href={link('ui/traces', { service: name })}>
           Traces
         </a>
+        {figures.data === null && (
+          <a class="button" href={link('ui/errors', { service: name })}>
+            Errors
+          </a>
+        )}
         {lines && (
           <a class="button" href={link('ui/logs', { q: lines })}>
             Logs

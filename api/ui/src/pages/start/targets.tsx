@@ -1,4 +1,5 @@
 // The tenant's scrape targets on Home. They come from the metric `up`, which any token of the tenant can read.
+import { mayReadAllTenants, useOverview } from '../../api/overview';
 import { read } from '../../api/readings';
 import { count, counted } from '../../core/format';
 import type { Ask } from '../../core/http';
@@ -47,11 +48,16 @@ const placeOf = (labels: Labels): string[] =>
 
 export function DownTargets({ targets: { jobs, down } }: { targets: Targets }) {
   const { link } = useView();
+  const overview = useOverview();
   const total = jobs.reduce((sum, job) => sum + job.down, 0);
   if (total === 0) return null;
   const all = link('graph', { 'g0.expr': `${UP} == 0`, 'g0.tab': 'table' });
   return (
-    <Card label="Targets that are down" title={`${counted(total, 'target is', 'targets are')} down`}>
+    <Card
+      label="Targets that are down"
+      title={`${counted(total, 'target is', 'targets are')} down`}
+      tools={overview && mayReadAllTenants(overview) && <a href={link('targets')}>Reasons on Targets</a>}
+    >
       {down.map(({ labels }) => (
         <div class="tools" key={JSON.stringify(labels)}>
           <Badge tone="bad">down</Badge>
