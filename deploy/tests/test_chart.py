@@ -254,7 +254,9 @@ class Chart(unittest.TestCase):
         self.assertEqual(section, {"enabled": True, "tenant": ""})
         [role, binding] = normal(rights)
         self.assertEqual(role["rules"], [{"apiGroups": [""], "resources": ["events"], "verbs": ["list", "watch"]}])
-        self.assertEqual(events({"kubernetesEvents": {"enabled": True, "tenant": "7"}}), ({"enabled": True, "tenant": "7"}, rights))
+        self.assertEqual(
+            events({"kubernetesEvents": {"enabled": True, "tenant": "7"}}), ({"enabled": True, "tenant": "7"}, rights)
+        )
         self.assertEqual(events(on | {"rbac": {"oldClusterRoles": "keep"}}), (section, rights))
         self.assertEqual(events(on | {"rbac": {"create": False}}), (section, []))
         self.assertEqual(events({"config": {"kubernetes_events": {"enabled": True}}}), ({"enabled": True}, rights))
