@@ -186,7 +186,8 @@ async fn drop_names_the_readers_and_queries_name_the_rule() {
     .await;
     let later_s = from_ms / 1000 + 2;
     trine(&cluster, &format!("query promql queue --time {later_s}"), 0, &["warning: ", "no-queue"]).await;
-    trine(&cluster, &format!("query logql {{service_name=`mail`}} --end {later_s}"), 0, &["no-mail"]).await;
+    let mails = format!("query logql {{service_name=`mail`}} --end {later_s}");
+    assert!(!trine(&cluster, &mails, 0, &[]).await.contains("no-mail"), "the rule has dropped nothing yet");
     let offered = document(&cluster, "usage --signal logs").await["rows"][0]["command"].take();
     run_in_shell(&cluster, &text(&offered).replace("--dry-run", ""));
     trine(&cluster, "usage --commands", 0, &["no-queue already applies", "The drop rule cart-debug-"]).await;
@@ -194,6 +195,11 @@ async fn drop_names_the_readers_and_queries_name_the_rule() {
     push(&cluster, "default", "mail", 3, now_ns() - MINUTE_NS).await;
     trine(&cluster, "usage --commands", 0, &["drop add queue-", "no-mail already applies"]).await;
     trine(&cluster, "drop remove unknown", 1, &["404"]).await;
+    // The rule keeps one line in a hundred.
+    for number in 4..10 {
+        push(&cluster, "default", "mail", number, from_ms * 1_000_000).await;
+    }
+    trine(&cluster, &mails, 0, &["no-mail"]).await;
     trine(&cluster, "drop list", 0, &["DROPPED", "{service_name=`mail`}"]).await;
 }
 
