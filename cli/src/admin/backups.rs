@@ -216,10 +216,8 @@ async fn restore(client: &Client, request: &OperationRequest, follow: FollowFlag
         operation.warnings.iter().try_for_each(|warning| out::line(format_args!("WARNING: {}", printable(warning))))?;
         out::line(
             "A restored cluster sends no alerts and accepts no restored token, and no data expires. Make sure that the old \
-             cluster is stopped and that the retention is long enough, and then run `trine backup confirm`.",
-        )?;
-        out::note(
-            "Until then, it keeps its own access.mode. Unless that is `required`, any client can read the data.",
+             cluster is stopped and that the retention is long enough, and then run `trine backup confirm`. Until then, \
+             the new cluster keeps its own access.mode. Unless that is `required`, any client can read the data.",
         )?;
     }
     finish(client, operation, follow).await.map(drop)
