@@ -68,10 +68,12 @@ use crate::error::wire_text::Refusal;
 use crate::error::{Error, PeerError, WriteError};
 use crate::host::healing::Healing;
 use crate::ingest::limits::{OverRate, TenantLimits, Usage};
+pub use crate::ingest::router::Haste;
 use crate::ingest::spread::{NotSettled, SpreadView};
 use crate::integrity::ledger::Verify;
 use crate::meta::{self, MetaState};
 use crate::rpc::proto;
+pub use trine_raft::{Layer, Link, PeerZone};
 
 pub use crate::backup_jobs::BackupWish;
 pub use crate::balancer::status::resident_bytes;
@@ -150,8 +152,13 @@ impl Cluster {
 
     /// Writes the parts of one request, all of one tenant and signal: see [`crate::ingest::router::Router::write`].
     pub async fn write(&self, parts: Vec<(u32, Bytes)>) -> Result<Vec<PartOutcome>, WriteError> {
+        self.write_with(parts, Haste::MayWait).await
+    }
+
+    /// The same for a writer that may be in a hurry.
+    pub async fn write_with(&self, parts: Vec<(u32, Bytes)>, haste: Haste) -> Result<Vec<PartOutcome>, WriteError> {
         let on_their_way = self.services.ledger.intake.begin(parts.iter().map(|(_, part)| part));
-        let outcomes = self.services.router.write(parts).await?;
+        let outcomes = self.services.router.write(parts, haste).await?;
         on_their_way.acknowledge(&outcomes);
         Ok(outcomes)
     }
@@ -198,6 +205,16 @@ impl Cluster {
     /// Number of messages that this node has sent to confirm reads.
     pub fn confirmations_sent(&self) -> u64 {
         self.context.multi.get().map_or(0, |multi| multi.confirmations_sent())
+    }
+
+    /// Number of calls that this node has made for its queries.
+    pub fn fragments_sent(&self) -> u64 {
+        self.services.scatter.sent_count()
+    }
+
+    /// The connections to the other nodes.
+    pub fn link(&self) -> &Link {
+        self.context.book.link()
     }
 
     /// Registers of the shards that this node leads.

@@ -162,6 +162,7 @@ impl NodeContext {
     /// The context of a node that has not looked at its log or its cluster yet.
     pub(crate) fn new(config: ClusterConfig, identity: Identity, healing: Healing) -> Self {
         let book = Arc::new(PeerBook::with_resolver(|name| Box::pin(async move { resolve_address(&name).await })));
+        book.link().limit_compression(config.memory_budget_bytes / 10);
         let budget = Arc::new(Budget::new(config.memory_budget_bytes));
         let disk = Arc::new(DiskGuard::new(&config.data_dir, &config.node_name, config.disk_reserve_bytes));
         Self {

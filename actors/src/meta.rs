@@ -31,6 +31,7 @@ mod tier;
 mod tokens;
 mod views;
 mod writers;
+mod zones;
 
 pub use backfill::Backfill;
 pub use backups::{BackupPlan, Backups};

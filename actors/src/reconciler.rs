@@ -204,6 +204,10 @@ impl Reconciler {
             self.context.remember(node);
         }
         self.context.remember_live(&live);
+        let me = self.context.node_id();
+        self.context
+            .book
+            .set_paths(state.nodes.keys().map(|node| (NodeId(*node), state.path_between(me, *node))).collect());
         if !self.is_check_due() {
             return;
         }

@@ -49,6 +49,14 @@ mod tests {
         assert_eq!(hex(&of_rule), "5801620161");
     }
 
+    /// The fields of `docs/formats/peer-links.md`.
+    #[test]
+    fn the_fields_of_windows_and_votes_are_fixed() {
+        assert_eq!(hex(&SubmitRequest { wait_ms: Some(10), ..Default::default() }), "200a");
+        assert_eq!(hex(&FragmentRequest { with_votes: true, ..Default::default() }), "6801");
+        assert_eq!(hex(&FragmentReply { item: Some(fragment_reply::Item::Votes(vec![7].into())) }), "220107");
+    }
+
     #[test]
     fn the_error_about_samples_is_fixed() {
         assert_eq!(hex(&QueryError { kind: 4, is_about_samples: true, ..Default::default() }), "08042001");

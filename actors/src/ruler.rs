@@ -57,7 +57,7 @@ use crate::context::NodeContext;
 use crate::context::registers::{ClusterRegisters, RegisterError};
 use crate::error::WriteError;
 use crate::gossip::Peer;
-use crate::ingest::router::Router;
+use crate::ingest::router::{Haste, Router};
 use crate::ingest::spread::Spreader;
 use crate::integrity::ledger::NodeLedger;
 use crate::jobs::{Job, JobSpec, Jobs};
@@ -525,18 +525,19 @@ impl Ruler {
 
     /// Stores results. [`WriteError::Invalid`]: the shards have left some out.
     async fn write(&self, parts: Vec<(u32, bytes::Bytes)>) -> Result<(), WriteError> {
-        let refusals = self.offer(&parts).await?;
+        let refusals = self.offer(&parts, Haste::AtOnce).await?;
         refusals.first().map_or(Ok(()), |reason| Err(WriteError::Invalid { reason: reason.to_owned() }))
     }
 
     /// Stores results, which count as received by this node. Returns those that the shards have left out.
-    async fn offer(&self, parts: &[(u32, bytes::Bytes)]) -> Result<Refusals, WriteError> {
+    async fn offer(&self, parts: &[(u32, bytes::Bytes)], haste: Haste) -> Result<Refusals, WriteError> {
         let mut refusals = Refusals::default();
         let bytes: usize = parts.iter().map(|(_, part)| part.len()).sum();
         let writes = bytes.div_ceil(WRITE_BYTES).max(1);
+        let haste = if writes > 1 { Haste::AtOnce } else { haste };
         for parts in parts.chunks(parts.len().div_ceil(writes).max(1)) {
             let on_their_way = self.ledger.intake.begin(parts.iter().map(|(_, part)| part));
-            let outcomes = self.router.write(parts.to_vec()).await?;
+            let outcomes = self.router.write(parts.to_vec(), haste).await?;
             on_their_way.acknowledge(&outcomes);
             parts.iter().zip(&outcomes).for_each(|((_, part), outcome)| refusals.note(part, outcome));
         }

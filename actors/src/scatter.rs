@@ -11,8 +11,10 @@ mod missed;
 mod reply;
 mod serve;
 mod session;
+mod votes;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Context;
 
 use futures::StreamExt;
@@ -51,13 +53,28 @@ pub(crate) struct ClusterScatter {
     left_out: Vec<u32>,
     /// Name under which local fragments take turns, in the place of their tenant's.
     queue: Option<Arc<str>>,
+    /// Calls to other nodes.
+    sent: Arc<AtomicU64>,
 }
 
 impl ClusterScatter {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
         let helpers = Helpers::new(context.config.pool_threads);
         let segments = SegmentCache::new(context.budget.shares.segments);
-        Self { context, helpers, segments, covers: Arc::default(), session: None, left_out: Vec::new(), queue: None }
+        Self {
+            context,
+            helpers,
+            segments,
+            covers: Arc::default(),
+            session: None,
+            left_out: Vec::new(),
+            queue: None,
+            sent: Arc::default(),
+        }
+    }
+
+    pub(crate) fn sent_count(&self) -> u64 {
+        self.sent.load(Ordering::Relaxed)
     }
 
     /// The same for the scans of keep rules. They have seats of their own, because they ask other queries before their end.

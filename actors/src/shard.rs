@@ -53,6 +53,7 @@ pub use leader_blocks::{BlockOrigin, NewBlocks};
 pub use losses::LostBlock;
 pub use merger::{MergeCounts, Merges};
 pub use pool::{Pool, PoolError};
+pub(crate) use proposer::entry_bytes;
 pub use replica::{Replica, ReplicaContext, directory};
 pub(crate) use reply::EntryReply;
 pub use room::Room;

@@ -317,7 +317,7 @@ impl Ingest for Cluster {
         Ok(())
     }
 
-    async fn write(&self, parts: Vec<ShardPart>) -> Result<Vec<PartOutcome>, WriteError> {
+    async fn write(&self, parts: Vec<ShardPart>, _may_wait: bool) -> Result<Vec<PartOutcome>, WriteError> {
         if let Some(error) = self.refuse.lock().unwrap().clone() {
             return Err(error);
         }

@@ -14,6 +14,7 @@ mod measure;
 mod metrics;
 mod process;
 mod queries;
+mod replication;
 mod report;
 mod scale;
 mod scraping;
@@ -83,8 +84,8 @@ fn run_writes(flags: &BenchFlags) -> Result<(), Error> {
 fn check(flags: &BenchFlags) -> Result<(), Error> {
     let target = flags.target();
     let bad = |text: &str| Err(Error::Usage(text.to_owned()));
-    if target.local.iter().any(|n| ![1, 3].contains(n)) {
-        return bad("--local must be 1 or 3");
+    if target.local.iter().any(|n| *n != 1 && !(3..=24).contains(n)) {
+        return bad("--local must be 1, or from 3 to 24");
     }
     let peers = [&target.prometheus, &target.victoria_metrics];
     let has_trace_peer = flags.traces().is_some_and(|t| t.tempo.is_some() || t.victoria_traces.is_some());
@@ -163,7 +164,7 @@ fn generate(flags: &BenchFlags) -> Result<(Load, Option<Load>), Error> {
         }
     };
     spinner.finish_and_clear();
-    Ok((load?, recent))
+    Ok((Load { requests_per_s: t.rate, ..load? }, recent))
 }
 
 /// One run of the command.
@@ -210,7 +211,14 @@ impl Bench<'_> {
     async fn cluster(&self, nodes: u16, state: Option<Switch>, run: &str) -> Result<(Local, Target), Error> {
         let name = format!("trine-{nodes}-{run}");
         let start = async |name: &str| {
-            Local::trine(&self.dir.join(name), nodes, self.load.signal, &self.flags.target().set).await
+            let BenchTarget { set, zones, .. } = self.flags.target();
+            let (local, target) = Local::trine_in(&self.dir.join(name), (nodes, *zones), self.load.signal, set).await?;
+            let settings: serde_json::Map<_, _> =
+                self.flags.target().setting.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
+            if !settings.is_empty() {
+                target.change_settings(&self.client, settings.into()).await?;
+            }
+            Ok((local, target))
         };
         let (word, settings) = match state {
             None => return start(&name).await,
@@ -390,6 +398,13 @@ mod tests {
             let checked = |count| check(&flags(&format!("bench {signal} --local 1 {flag} {count}")));
             assert!(checked(0).unwrap_err().to_string().contains(flag));
             checked(1).unwrap();
+        }
+    }
+
+    #[test]
+    fn clusters_have_one_node_or_a_majority_that_bears_a_loss() {
+        for (nodes, is_taken) in [(0, false), (1, true), (2, false), (3, true), (12, true), (25, false)] {
+            assert_eq!(check(&flags(&format!("bench logs --local {nodes} --zones --rate 180"))).is_ok(), is_taken);
         }
     }
 

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use trine_actors::cluster::Haste;
 use trine_actors::meta::{self, Claim, META_SHARD};
 use trine_actors::rpc::proto::ReplicaStatus;
 use trine_actors::{Cluster, Refusal};
@@ -144,9 +145,9 @@ impl Ingest for ClusterBackend {
         settled.map_err(|e| WriteError::Unavailable { reason: chain(&e), retry_after: Duration::from_secs(1) })
     }
 
-    async fn write(&self, parts: Vec<ShardPart>) -> Result<Vec<PartOutcome>, WriteError> {
+    async fn write(&self, parts: Vec<ShardPart>, may_wait: bool) -> Result<Vec<PartOutcome>, WriteError> {
         let parts = parts.into_iter().map(|p| (p.shard, p.part)).collect();
-        self.cluster.write(parts).await.map_err(write_error)
+        self.cluster.write_with(parts, if may_wait { Haste::MayWait } else { Haste::AtOnce }).await.map_err(write_error)
     }
 
     async fn elect(&self, claim: &ReplicaClaim) -> Result<Election, WriteError> {
@@ -219,6 +220,7 @@ impl Health for ClusterBackend {
             expiry: admin::expiry::warnings(&self.cluster.expiry()),
             certificates: self.certificates.warnings(),
             is_open: self.cluster.is_open(),
+            lacks_compression: self.cluster.link().uncompressed_count() > 0,
             is_backup_damaged: self.cluster.backup_health().damaged_files > 0,
             has_rules_off: self.cluster.ruler_config().no_rules,
             is_halted: self.cluster.meta().is_halted(),

@@ -116,6 +116,6 @@ pub(crate) async fn ingest(backend: Backend, admin: Arc<dyn Admin>, api: Api, co
 async fn write(backend: &dyn Ingest, parts: Vec<ShardPart>) {
     // Lost own telemetry must not become telemetry: the node's health shows elsewhere.
     if !parts.is_empty() {
-        drop(backend.write(parts).await);
+        drop(backend.write(parts, true).await);
     }
 }

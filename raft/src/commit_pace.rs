@@ -14,6 +14,9 @@ use crate::type_config::{Command, Entry, EntryPayload, LogId, TypeConfig};
 
 /// Min time between two new commit positions. It is well below the time that a reader gives a follower.
 const INTERVAL: Duration = Duration::from_millis(20);
+/// Entries that follow each other within this time are dense. A commit then waits as long for the next entries to carry it.
+/// It covers two windows of writes (ADR 0072).
+const DENSE_WITHIN: Duration = Duration::from_millis(120);
 /// Entries of this length together are worth an apply.
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -24,7 +27,15 @@ pub(crate) fn paced(
     input: impl Stream<Item = Request> + Unpin,
     progress: Arc<Progress>,
 ) -> impl Stream<Item = Request> {
-    let pace = Pace { progress, told: None, due: Instant::now(), bytes: 0, held: None };
+    let pace = Pace {
+        progress,
+        told: None,
+        due: Instant::now(),
+        bytes: 0,
+        held: None,
+        sent: None,
+        next_expected: Instant::now(),
+    };
     futures::stream::unfold((pace, input.fuse()), |(mut pace, mut input)| async move {
         Some((pace.next(&mut input).await?, (pace, input)))
     })
@@ -35,10 +46,14 @@ struct Pace {
     /// The newest commit position that was sent.
     told: Option<LogId>,
     due: Instant,
-    /// Length of the entries that were sent since then.
+    /// Length of the entries that were sent with it, and since.
     bytes: usize,
     /// A request without entries that has the newest commit position, if that waits.
     held: Option<Request>,
+    /// Time of the last entries.
+    sent: Option<Instant>,
+    /// Further entries are likely until this time.
+    next_expected: Instant,
 }
 
 impl Pace {
@@ -51,12 +66,18 @@ impl Pace {
                     biased;
                     request = input.next() => request,
                     () = frontier.wanted_beyond(told) => None,
-                    () = sleep_until(self.due) => None,
+                    () = sleep_until(self.due.max(self.next_expected)) => None,
                 },
             };
             let Some(request) = request else { return self.held.take().map(|held| self.tell(held)) };
             self.bytes += request.entries.iter().map(length).sum::<usize>();
-            if frontier.is_wanted_beyond(told) || self.bytes >= BATCH_BYTES || Instant::now() >= self.due {
+            let now = Instant::now();
+            let has_entries = !request.entries.is_empty();
+            if has_entries && self.sent.replace(now).is_some_and(|sent| now < sent + DENSE_WITHIN) {
+                self.next_expected = now + DENSE_WITHIN;
+            }
+            let is_due = now >= self.due && (has_entries || now >= self.next_expected);
+            if frontier.is_wanted_beyond(told) || self.bytes >= BATCH_BYTES || is_due {
                 return Some(self.tell(request));
             }
             let Some(last) = request.entries.last() else {
@@ -77,7 +98,8 @@ impl Pace {
 
     fn tell(&mut self, request: Request) -> Request {
         if request.leader_commit > self.told {
-            (self.told, self.due, self.bytes) = (request.leader_commit, Instant::now() + INTERVAL, 0);
+            (self.told, self.due) = (request.leader_commit, Instant::now() + INTERVAL);
+            self.bytes = request.entries.iter().map(length).sum();
         }
         self.held = None;
         request
@@ -134,7 +156,7 @@ mod tests {
         assert_eq!(ready(&mut output), [(1, 1); 3]);
         let began = Instant::now();
         assert_eq!(output.next().await.unwrap().leader_commit, Some(at(4)));
-        assert_eq!(began.elapsed(), INTERVAL);
+        assert_eq!(began.elapsed(), DENSE_WITHIN);
 
         write(5, 10);
         assert_eq!(ready(&mut output), [(1, 4)]);
@@ -145,12 +167,27 @@ mod tests {
         write(6, BATCH_BYTES);
         assert_eq!(ready(&mut output), [(1, 5), (0, 6)], "a large entry");
 
-        tokio::time::advance(INTERVAL).await;
+        tokio::time::advance(DENSE_WITHIN).await;
         write(7, 10);
         assert_eq!(ready(&mut output), [(1, 6), (0, 7)], "a lone write");
 
         [7, 8].into_iter().for_each(|committed| input.unbounded_send(request(committed, Some(10))).unwrap());
         input.close_channel();
         assert_eq!(ready(&mut output), [(1, 7), (1, 7), (0, 8)], "the end, with a commit that came with an entry");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn under_steady_writes_each_commit_travels_with_the_next_entry() {
+        let (input, requests) = mpsc::unbounded();
+        let mut output = Box::pin(paced(requests, Arc::default()));
+        for index in 1..10 {
+            input.unbounded_send(request(index - 1, Some(10))).unwrap();
+            let sent = ready(&mut output);
+            assert_eq!(sent, [(1, index - 1)]);
+            tokio::time::advance(Duration::from_millis(25)).await;
+            input.unbounded_send(request(index, None)).unwrap();
+            assert_eq!(ready(&mut output).len(), usize::from(index == 1), "only the first write may be a lone one");
+            tokio::time::advance(Duration::from_millis(25)).await;
+        }
     }
 }

@@ -77,7 +77,7 @@ const FOLLOWER_ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 /// Time limit for a follower to catch up.
 const FOLLOWER_APPLY_TIMEOUT: Duration = Duration::from_millis(50);
 /// Time limit for a leader to apply what its followers may have shown.
-const LEADER_APPLY_TIMEOUT: Duration = Duration::from_millis(250);
+pub(crate) const LEADER_APPLY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The replicas that may give a read point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::absence::Absence;
 use crate::ids::{GroupId, NodeId};
 use crate::peers::{Address, PeerBook};
 use crate::trunk::Trunk;
@@ -47,6 +48,7 @@ pub(crate) struct Connections {
     book: Arc<PeerBook>,
     open: Mutex<HashMap<(NodeId, Lane), Connection>>,
     are_shared: watch::Sender<bool>,
+    pub(crate) absence: Absence,
 }
 
 #[derive(Debug)]
@@ -54,11 +56,13 @@ struct Connection {
     address: Address,
     channel: Channel,
     trunk: Option<Trunk>,
+    /// The trunk of the connection that this one has replaced, until the next trunk opens.
+    earlier: Option<Trunk>,
 }
 
 impl Connections {
     pub(crate) fn new(book: Arc<PeerBook>) -> Self {
-        Self { book, open: Mutex::default(), are_shared: watch::Sender::new(false) }
+        Self { book, open: Mutex::default(), are_shared: watch::Sender::new(false), absence: Absence::default() }
     }
 
     /// All nodes know trunks and pulses from now on.
@@ -76,11 +80,16 @@ impl Connections {
         async move { drop(are_shared.wait_for(|are_shared| *are_shared).await) }
     }
 
-    /// The trunk on a connection. `open` makes the first one, and the next one after a failure.
-    pub(crate) fn trunk(&self, node: NodeId, lane: Lane, open: impl FnOnce(Channel) -> Trunk) -> Option<Trunk> {
-        self.with(node, lane, |Connection { channel, trunk, .. }| {
+    /// The trunk on a connection. `open` makes the first one, and the next one after a failure. It also gets a trunk that must drain first.
+    pub(crate) fn trunk(
+        &self,
+        node: NodeId,
+        lane: Lane,
+        open: impl FnOnce(Channel, Option<Trunk>) -> Trunk,
+    ) -> Option<Trunk> {
+        self.with(node, lane, |Connection { channel, trunk, earlier, .. }| {
             trunk.take_if(|trunk| trunk.has_failed());
-            trunk.get_or_insert_with(|| open(channel.clone())).clone()
+            trunk.get_or_insert_with(|| open(channel.clone(), earlier.take())).clone()
         })
     }
 
@@ -91,7 +100,8 @@ impl Connections {
     }
 
     fn with<T>(&self, node: NodeId, lane: Lane, work: impl FnOnce(&mut Connection) -> T) -> Option<T> {
-        let address = self.book.address(node);
+        let address =
+            self.book.address(node).map(|address| if lane == Lane::Trunk { address } else { address.uncompressed() });
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(address) = address else {
             open.remove(&(node, lane));
@@ -101,7 +111,9 @@ impl Connections {
             return Some(work(connection));
         }
         let channel = address.connect_lazy(self.book.link(), configured).ok()?;
-        Some(work(open.entry((node, lane)).insert_entry(Connection { address, channel, trunk: None }).into_mut()))
+        let old = open.remove(&(node, lane)).filter(|old| old.address.has_socket_of(&address));
+        let earlier = old.and_then(|old| old.trunk.or(old.earlier));
+        Some(work(open.entry((node, lane)).or_insert(Connection { address, channel, trunk: None, earlier })))
     }
 }
 

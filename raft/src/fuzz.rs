@@ -1,9 +1,19 @@
 //! The decoders of log records and messages as functions of bytes, for the fuzzer in `chaos-tests/fuzz`.
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
 use bytes::Bytes;
+use futures::executor::block_on;
 use openraft::vote::RaftLeaderId;
 use prost::Message;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 
+use crate::link::Traffic;
+use crate::link::compressed::Compressed;
 use crate::type_config::{Command, Entry, EntryPayload, LeaderId, LogId};
+use crate::votes::{VoteCount, VoteReport};
 use crate::wire::{self, proto};
 use crate::{network, pulse, record, server};
 
@@ -11,7 +21,8 @@ use crate::{network, pulse, record, server};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 2] = [("raft_records", records), ("raft_messages", messages)];
+pub const TARGETS: [Decoder; 3] =
+    [("raft_records", records), ("raft_messages", messages), ("peer_stream", peer_stream)];
 
 /// Good inputs of a target; none for one of another crate.
 pub fn seeds(target: &str) -> Vec<Vec<u8>> {
@@ -31,6 +42,9 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
     };
     let behind = |kind: u8, bytes: Bytes| [&[kind], &bytes[..]].concat();
     match target {
+        "peer_stream" => {
+            [1, 7, 200].map(|piece| behind(piece, compressed_seed(&append.encode_to_vec().repeat(20)).into())).into()
+        }
         "raft_records" => {
             let mut all = vec![
                 behind(0, record::encode_entry(&entry)),
@@ -92,5 +106,50 @@ fn messages(bytes: &[u8]) {
     if let Ok(message) = proto::ConfirmRequest::decode(bytes) {
         drop(crate::attest::Attester::default().answer(&Default::default(), &message));
     }
+    if let Ok(report) = VoteReport::decode(bytes) {
+        let mut count = VoteCount::default();
+        count.add(&report);
+        std::hint::black_box(count.verdict(&report));
+    }
     network::read_replies(bytes);
+}
+
+/// A compressed connection. The first byte is the size of the pieces in which it arrives.
+fn peer_stream(bytes: &[u8]) {
+    let Some((piece, stream)) = bytes.split_first() else { return };
+    let [cut, whole] = [usize::from(*piece) + 1, usize::MAX].map(|piece| decompressed(stream, piece, &Arc::default()));
+    if let (Ok(cut), Ok(whole)) = (cut, whole) {
+        assert!(cut == whole, "the pieces change nothing");
+    }
+}
+
+/// One direction of a compressed connection that has carried `plain`.
+pub(crate) fn compressed_seed(plain: &[u8]) -> Vec<u8> {
+    let mut stream = Vec::new();
+    let written = block_on(async {
+        let mut writer = Compressed::new(&mut stream, Arc::default())?;
+        writer.write_all(plain).await?;
+        writer.shutdown().await
+    });
+    assert!(written.is_ok(), "{written:?}");
+    stream
+}
+
+/// The first MiB of a compressed stream that arrives in pieces.
+pub(crate) fn decompressed(stream: &[u8], piece: usize, traffic: &Arc<Traffic>) -> io::Result<Vec<u8>> {
+    let mut plain = Vec::new();
+    block_on(Compressed::new(Pieces(stream, piece), Arc::clone(traffic))?.take(1 << 20).read_to_end(&mut plain))?;
+    Ok(plain)
+}
+
+/// Bytes, and the max size of a read.
+struct Pieces<'b>(&'b [u8], usize);
+
+impl AsyncRead for Pieces<'_> {
+    fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let (piece, rest) = self.0.split_at(self.1.min(self.0.len()).min(buf.remaining()));
+        buf.put_slice(piece);
+        self.0 = rest;
+        Poll::Ready(Ok(()))
+    }
 }

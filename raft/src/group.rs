@@ -19,6 +19,7 @@ use crate::ids::{GroupId, NodeId, Position, ReplicaId};
 use crate::registry::{Opened, Registry};
 use crate::status::GroupStatus;
 use crate::type_config::{Member, Moment, TypeConfig, from_log_id};
+use crate::votes::Claim;
 use crate::wake;
 
 /// A learner that is at most so many entries behind may become a voter: it will catch up while the change is made.
@@ -167,6 +168,15 @@ impl Group {
     /// election in this process.
     pub fn has_caught_up(&self) -> bool {
         self.opened.progress.has_caught_up(self.opened.replica.0)
+    }
+
+    /// The claim of this replica for a query whose node counts the votes. `None` unless it leads, and its voters are settled.
+    pub fn claim(&self) -> Option<Claim> {
+        #[cfg(debug_assertions)]
+        if self.opened.config.bugs.reads_unconfirmed() {
+            return None;
+        }
+        Claim::new(self.id, &self.opened)
     }
 
     /// Follows the group's status. The last value stays once the group stops.

@@ -7,15 +7,16 @@
 //! ```text
 //! multi group machine                    all groups of a node; one group; the trait that it replicates
 //! log_store sled_store device replay     logs, and their replay at a start
-//! network trunk server peers link        messages between nodes, and their encryption
+//! network trunk server peers link        messages between nodes, and their encryption and compression
 //! commit_pace                            fewer applies on followers
-//! pulse sleep wake                       one heartbeat for all idle groups; their leases; their first proposal
-//! confirm attest frontier memo           read points
+//! pulse sleep wake absence               one heartbeat for all idle groups; their leases; their first proposal; dead nodes
+//! confirm attest votes frontier memo     read points
 //! hand_over succession                   changes of leaders before a stop and after a crash
 //! ballots                                elections that need a slow disk
 //! bugs sim virtual_time fuzz             hooks for tests
 //! ```
 
+mod absence;
 mod attest;
 mod ballots;
 #[cfg(debug_assertions)]
@@ -59,6 +60,7 @@ mod trunk;
 mod type_config;
 #[cfg(debug_assertions)]
 pub mod virtual_time;
+mod votes;
 mod wake;
 mod wire;
 
@@ -75,7 +77,9 @@ pub use device::{Bounds, Done, LogDevice, Mark};
 pub use error::{Error, NoReadPoint, NotLeader, ProposeError};
 pub use group::{Group, LEARNER_BEHIND_MAX, Proposed, UNHEARD_MAX};
 pub use ids::{GroupId, NodeId, Position, ReplicaId};
-pub use link::{Credentials, CredentialsError, Link, OwnCertificate, Resolve, Wire};
+pub use link::{
+    Credentials, CredentialsError, Layer, Link, OwnCertificate, PeerPath, PeerZone, Resolve, Traffic, Wire,
+};
 pub use log_reader::READ_BYTES_MAX;
 pub use machine::{Committed, Machine, Payload, Recovered, SnapshotManifest};
 pub use multi::{Multi, Storage};
@@ -84,3 +88,4 @@ pub use peers::{Address, PeerBook};
 pub use server::{MESSAGE_BYTES_MAX, RaftServer};
 pub use sled_store::{StoredLog, check_store, create_store, read_stored_log, sole_voter};
 pub use status::{GroupStatus, Stopped};
+pub use votes::{Claim, VoteCount, VoteReport};

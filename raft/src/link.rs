@@ -1,17 +1,22 @@
-//! Encryption between nodes. Each side proves that it belongs to the cluster before it reads or writes anything else.
+//! Connections between nodes. Each side proves that it belongs to the cluster before it reads or writes anything else.
+//!
+//! From the bottom up, a connection has a socket, perhaps TLS, perhaps compression, and HTTP/2.
+pub(crate) mod compressed;
 mod credentials;
+mod preface;
+mod room;
+mod traffic;
 
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -19,7 +24,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 use tracing::{debug, warn};
 
+use compressed::Compressed;
 pub use credentials::{Credentials, CredentialsError, OwnCertificate};
+use preface::PREFACE_BYTES;
+pub use preface::PeerPath;
+use room::{Room, Ticket};
+use traffic::{Counted, Meter};
+pub use traffic::{Layer, PeerZone, Traffic};
 
 /// First byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
@@ -46,6 +57,8 @@ pub struct Link {
     only_accepts: AtomicBool,
     /// Without it, peers need numeric addresses.
     resolve: Option<Resolve>,
+    traffic: Arc<Traffic>,
+    room: Room,
     /// Set once, before the first connection, for a node in virtual time.
     #[cfg(debug_assertions)]
     pub pipes: std::sync::OnceLock<Arc<dyn crate::virtual_time::Pipes>>,
@@ -77,33 +90,105 @@ impl Link {
         self.credentials.load().is_some()
     }
 
-    /// Makes a connection to a node that speaks TLS ready for use.
-    pub(crate) async fn connect(&self, stream: TcpStream) -> io::Result<Wire> {
-        let credentials = self.credentials.load_full().filter(|_| !self.only_accepts.load(Ordering::Relaxed));
-        let Some(credentials) = credentials else { return Ok(Wire::Plain(stream)) };
-        let connector = TlsConnector::from(credentials.client());
-        // The certificate proves a key, not a name.
-        let name = ServerName::try_from(credentials::NAME).map_err(io::Error::other)?;
-        Ok(Wire::Client(Box::new(connector.connect(name, stream).await?)))
+    pub fn traffic(&self) -> &Traffic {
+        &self.traffic
     }
 
-    async fn accept(&self, stream: TcpStream, allows_plain: bool) -> io::Result<Option<Wire>> {
-        let Some(credentials) = self.credentials.load_full() else { return Ok(Some(Wire::Plain(stream))) };
-        let mut first = [0];
-        if tokio::time::timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut first)).await?? == 0 {
-            return Ok(None);
+    /// Lets this node open compressed connections while all of them take at most so much memory.
+    pub fn limit_compression(&self, bytes_max: u64) {
+        self.room.set_bytes_max(bytes_max);
+    }
+
+    /// Open connections that are plain because of [`Self::limit_compression`].
+    pub fn uncompressed_count(&self) -> usize {
+        self.room.refused_count()
+    }
+
+    /// Makes a connection to a node ready for use.
+    pub(crate) async fn connect(
+        &self,
+        socket: impl Stream + 'static,
+        speaks_tls: bool,
+        path: PeerPath,
+    ) -> io::Result<Wire> {
+        let (path, ticket) = match (path == PeerPath::Compressed).then(|| self.room.try_take()) {
+            None => (path, None),
+            Some(Ok(ticket)) => (path, Some(ticket)),
+            Some(Err(ticket)) => (path.uncompressed(), Some(ticket)),
+        };
+        let meter = Meter::new(&self.traffic);
+        meter.set_zone(path.zone());
+        let socket = meter.count(Layer::Socket, socket);
+        let encrypts = speaks_tls && !self.only_accepts.load(Ordering::Relaxed);
+        let mut stream: Box<dyn Stream> = match self.credentials.load_full().filter(|_| encrypts) {
+            None => Box::new(socket),
+            Some(credentials) => {
+                // The certificate proves a key, not a name.
+                let name = ServerName::try_from(credentials::NAME).map_err(io::Error::other)?;
+                Box::new(TlsConnector::from(credentials.client()).connect(name, socket).await?)
+            }
+        };
+        stream.write_all(path.preface()).await?;
+        self.wire(stream, path, &meter, ticket)
+    }
+
+    fn wire(&self, stream: Box<dyn Stream>, path: PeerPath, meter: &Meter, ticket: Option<Ticket>) -> io::Result<Wire> {
+        let stream: Box<dyn Stream> = match path {
+            PeerPath::Compressed => Box::new(Compressed::new(stream, Arc::clone(&self.traffic))?),
+            _ => stream,
+        };
+        Ok(meter.count(Layer::Plain, stream).holding(ticket))
+    }
+
+    async fn accept(&self, mut socket: TcpStream, allows_plain: bool) -> io::Result<Option<Wire>> {
+        let meter = Meter::new(&self.traffic);
+        if let Some(credentials) = self.credentials.load_full() {
+            let mut first = [0];
+            if tokio::time::timeout(FIRST_BYTE_TIMEOUT, socket.peek(&mut first)).await?? == 0 {
+                return Ok(None);
+            }
+            if first[0] == HANDSHAKE {
+                let stream = TlsAcceptor::from(credentials.server()).accept(meter.count(Layer::Socket, socket)).await?;
+                return self.read_preface(stream, &meter).await.map(Some);
+            }
+            if !allows_plain {
+                socket.write_all(REFUSAL).await?;
+                socket.shutdown().await?;
+                return Ok(None);
+            }
         }
-        if first[0] == HANDSHAKE {
-            let acceptor = TlsAcceptor::from(credentials.server());
-            return Ok(Some(Wire::Server(Box::new(acceptor.accept(stream).await?))));
-        }
-        if allows_plain {
-            return Ok(Some(Wire::Plain(stream)));
-        }
-        let mut stream = stream;
-        stream.write_all(REFUSAL).await?;
-        stream.shutdown().await?;
-        Ok(None)
+        self.read_preface(meter.count(Layer::Socket, socket), &meter).await.map(Some)
+    }
+
+    async fn read_preface(&self, stream: impl Stream + 'static, meter: &Meter) -> io::Result<Wire> {
+        // Larger reads pass this buffer by.
+        let mut stream = BufReader::with_capacity(PREFACE_BYTES, stream);
+        let Some(path) = PeerPath::read(&mut stream).await? else {
+            self.traffic.note_broken();
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "unknown preface"));
+        };
+        meter.set_zone(path.zone());
+        self.wire(Box::new(stream), path, meter, (path == PeerPath::Compressed).then(|| self.room.take()))
+    }
+
+    /// The same as [`Self::incoming`] for a node in virtual time.
+    #[cfg(debug_assertions)]
+    pub fn incoming_pipes(
+        self: &Arc<Self>,
+        mut pipes: mpsc::Receiver<tokio::io::DuplexStream>,
+    ) -> ReceiverStream<io::Result<Wire>> {
+        let ((ready, incoming), link) = (mpsc::channel(16), self.clone());
+        tokio::spawn(async move {
+            while let Some(pipe) = pipes.recv().await {
+                let (link, ready, meter) = (link.clone(), ready.clone(), Meter::new(&link.traffic));
+                tokio::spawn(async move {
+                    if let Ok(wire) = link.read_preface(meter.count(Layer::Socket, pipe), &meter).await {
+                        drop(ready.send(Ok(wire)).await);
+                    }
+                });
+            }
+        });
+        ReceiverStream::new(incoming)
     }
 
     /// Connections of other nodes that have proved who they are. `allows_plain` tells whether a node may come without
@@ -151,72 +236,13 @@ impl Link {
     }
 }
 
-/// A connection between two nodes.
-#[derive(Debug)]
-pub enum Wire {
-    Plain(TcpStream),
-    Client(Box<tokio_rustls::client::TlsStream<TcpStream>>),
-    Server(Box<tokio_rustls::server::TlsStream<TcpStream>>),
-    #[cfg(debug_assertions)]
-    Pipe(tokio::io::DuplexStream),
-}
+/// A connection between two nodes, above its encryption and compression.
+pub type Wire = Counted<Box<dyn Stream>>;
 
-/// The stream of a wire, whatever it is.
-macro_rules! on {
-    ($wire:expr, $stream:ident => $call:expr) => {
-        match $wire.get_mut() {
-            Wire::Plain(stream) => {
-                let $stream = Pin::new(stream);
-                $call
-            }
-            #[cfg(debug_assertions)]
-            Wire::Pipe(stream) => {
-                let $stream = Pin::new(stream);
-                $call
-            }
-            Wire::Client(stream) => {
-                let $stream = Pin::new(stream);
-                $call
-            }
-            Wire::Server(stream) => {
-                let $stream = Pin::new(stream);
-                $call
-            }
-        }
-    };
-}
+/// A byte stream of any kind.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl AsyncRead for Wire {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        on!(self, stream => stream.poll_read(cx, buf))
-    }
-}
-
-impl AsyncWrite for Wire {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        on!(self, stream => stream.poll_write(cx, buf))
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        on!(self, stream => stream.poll_write_vectored(cx, bufs))
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        true
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        on!(self, stream => stream.poll_flush(cx))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        on!(self, stream => stream.poll_shutdown(cx))
-    }
-}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 impl Connected for Wire {
     type ConnectInfo = ();

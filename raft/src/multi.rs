@@ -33,6 +33,7 @@ use crate::sled_store::{self, SledLog};
 use crate::state_machine::{Raft, StateMachine};
 use crate::status::GroupStatus;
 use crate::type_config::{LogId, TypeConfig, from_log_id};
+use crate::votes::{Claim, VoteReport};
 use crate::wire::{VERSION, proto};
 use crate::{pulse, succession};
 
@@ -218,6 +219,11 @@ impl Multi {
     /// acknowledged before this call. Unless a leader's apply stalls, it also covers what was read on any replica.
     pub async fn read_points(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<u64, NotLeader>> {
         self.confirmer.read_points(groups, readers).await
+    }
+
+    /// The votes of all replicas here as of now, with some claims. They belong to feature level 4.
+    pub fn report_votes<'c>(&self, claims: impl Iterator<Item = &'c Claim>) -> VoteReport {
+        VoteReport::new(&self.registry, claims)
     }
 
     /// Number of messages that this node has sent for read points.

@@ -44,6 +44,8 @@ const APPENDS_IN_FLIGHT: usize = 4;
 /// Pause after a stream did not open. openraft backs off only while its requests are polled, which a refused connection
 /// never does. Without the pause, a leader would spend a whole core on a dead follower.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+/// Max wait for an absent node between two tries. openraft cannot end that wait when this replica stops leading.
+const ABSENT_PAUSE: Duration = Duration::from_secs(5);
 
 type Rpc = RPCError<TypeConfig>;
 type Outcome = Result<StreamAppendResult<TypeConfig>, Rpc>;
@@ -126,9 +128,13 @@ impl Peer {
 
     fn trunk(&self) -> Result<Trunk, Rpc> {
         let lane = if self.lane == Lane::Control { Lane::Control } else { Lane::Trunk };
-        let open = |channel| {
+        let open = |channel, earlier| {
             let (cluster, node) = (self.config.cluster.clone(), self.target_node.0);
-            Trunk::open(client(channel), proto::AppendBatch { version: VERSION, cluster, node, appends: Vec::new() })
+            Trunk::open(
+                client(channel),
+                proto::AppendBatch { version: VERSION, cluster, node, appends: Vec::new() },
+                earlier,
+            )
         };
         self.connections.trunk(self.target_node, lane, open).ok_or_else(|| self.no_address())
     }
@@ -327,6 +333,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         }
         Box::pin(async move {
             let (peer, input): (&'s Peer, Requests) = (self, Box::pin(input));
+            if peer.lane != Lane::Control && peer.connections.absence.is_absent(peer.target_node) {
+                drop(tokio::time::timeout(ABSENT_PAUSE, peer.connections.absence.returned(peer.target_node)).await);
+            }
             let outcomes = if peer.uses_trunk() {
                 peer.over_trunk(input).await
             } else {

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::ids::NodeId;
-use crate::link::{Link, Resolve, Wire};
+use crate::link::{Link, PeerPath, Resolve, Wire};
 
 /// Time for a connection to the numeric address, before the name is tried.
 const NUMERIC_PATIENCE: Duration = Duration::from_millis(500);
@@ -25,18 +25,31 @@ pub struct Address {
     numeric: Option<SocketAddr>,
     /// Whether the node's release knows encryption.
     speaks_tls: bool,
+    /// Set by the [`PeerBook`].
+    path: PeerPath,
 }
 
 impl Address {
     /// Takes a `host:port`, and the address that is tried first, if one is known.
     pub fn new(name: impl Into<String>, numeric: Option<SocketAddr>) -> Self {
-        Self { name: name.into(), numeric, speaks_tls: false }
+        Self { name: name.into(), numeric, speaks_tls: false, path: PeerPath::Unknown }
     }
 
     /// The address of a node whose release knows encryption, or not.
     #[must_use]
     pub fn with_tls(self, speaks_tls: bool) -> Self {
         Self { speaks_tls, ..self }
+    }
+
+    /// The address for data that is short, urgent, or compressed already.
+    #[must_use]
+    pub fn uncompressed(self) -> Self {
+        Self { path: self.path.uncompressed(), ..self }
+    }
+
+    /// Whether both addresses lead to the same socket.
+    pub(crate) fn has_socket_of(&self, other: &Self) -> bool {
+        (&self.name, self.numeric) == (&other.name, other.numeric)
     }
 
     /// A connection that is made at its first use and again after a loss. `settings` makes the endpoint of a URI.
@@ -61,11 +74,11 @@ impl fmt::Display for Address {
 async fn connect(address: Address, link: Arc<Link>) -> io::Result<TokioIo<Wire>> {
     #[cfg(debug_assertions)]
     if let Some(pipes) = link.pipes.get() {
-        return Ok(TokioIo::new(Wire::Pipe(pipes.connect(&address.name).await?)));
+        return link.connect(pipes.connect(&address.name).await?, false, address.path).await.map(TokioIo::new);
     }
     let stream = reach(&address, &link).await?;
     stream.set_nodelay(true)?;
-    Ok(TokioIo::new(if address.speaks_tls { link.connect(stream).await? } else { Wire::Plain(stream) }))
+    link.connect(stream, address.speaks_tls, address.path).await.map(TokioIo::new)
 }
 
 async fn reach(address: &Address, link: &Link) -> io::Result<TcpStream> {
@@ -82,6 +95,7 @@ async fn reach(address: &Address, link: &Link) -> io::Result<TcpStream> {
 pub struct PeerBook {
     link: Arc<Link>,
     addresses: Mutex<HashMap<NodeId, Address>>,
+    paths: Mutex<HashMap<NodeId, PeerPath>>,
 }
 
 impl PeerBook {
@@ -135,6 +149,11 @@ impl PeerBook {
         self.lock().insert(node, address);
     }
 
+    /// New requests take these paths at once. Running ones end on their old connections.
+    pub fn set_paths(&self, paths: HashMap<NodeId, PeerPath>) {
+        *self.paths.lock().unwrap_or_else(PoisonError::into_inner) = paths;
+    }
+
     /// Forgets `node`: no new request reaches it.
     pub fn remove(&self, node: NodeId) {
         self.lock().remove(&node);
@@ -142,7 +161,8 @@ impl PeerBook {
 
     /// The address of `node`, if known.
     pub fn address(&self, node: NodeId) -> Option<Address> {
-        self.lock().get(&node).cloned()
+        let path = self.paths.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied().unwrap_or_default();
+        self.lock().get(&node).map(|address| Address { path, ..address.clone() })
     }
 }
 

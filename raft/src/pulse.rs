@@ -5,8 +5,9 @@
 //! its leader.
 //!
 //! A pulse names a list that has not changed by its hash. So the pulses of an idle node have one size for any number of groups.
+//! A node that is silent gets a pulse even without a list, which shows its [absence](crate::absence) and its return.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,6 +18,7 @@ use openraft::Instant as _;
 use tokio::task::coop::unconstrained;
 use tokio::time::MissedTickBehavior;
 
+use crate::absence::Absence;
 use crate::config::MultiConfig;
 use crate::connections::{Connections, Lane};
 use crate::ids::{GroupId, NodeId};
@@ -56,9 +58,10 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, conne
         let (now, shares) = (Moment::now(), connections.are_shared());
         let mut sleepers = BTreeMap::new();
         for (group, opened) in registry.all() {
-            beat(&registry, (group, &opened), now, shares.then_some(&mut sleepers));
+            beat(&registry, &connections.absence, (group, &opened), now, shares.then_some(&mut sleepers));
         }
         kept.retain(|node, _| sleepers.contains_key(node));
+        connections.absence.retain(|node| sleepers.contains_key(&node));
         for (node, sleepers) in sleepers {
             let list = List { hash: hasher.hash_one(&sleepers), sleepers, kept: kept.entry(node).or_default().clone() };
             tokio::spawn(send(config.clone(), registry.clone(), connections.clone(), node, list));
@@ -69,6 +72,7 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, conne
 /// One beat of one replica. Without `sleepers`, a leader keeps openraft's timer.
 fn beat(
     registry: &Registry,
+    absence: &Absence,
     (group, opened): (GroupId, &Opened),
     now: Moment,
     sleepers: Option<&mut BTreeMap<NodeId, Vec<Sleeper>>>,
@@ -90,15 +94,23 @@ fn beat(
             return (!waits, false);
         }
         let Some(sleepers) = sleepers else { return (true, false) };
-        let may_sleep = pulses.may_sleep(metrics);
+        let away = away(metrics, absence);
+        let may_sleep = pulses.may_sleep(metrics, &away);
         // The answer to the last pulse is one interval old.
         let age_max = if may_sleep { interval * 3 / 2 } else { interval / 2 };
         let mut needs_heartbeat = false;
         for (&replica, member) in metrics.membership_config.membership().nodes().filter(|(id, _)| **id != metrics.id) {
-            needs_heartbeat |= pulses.answered(metrics, replica).is_none_or(|at| now > at + age_max);
+            let (node, answered) = (NodeId(member.node), pulses.answered(metrics, replica));
+            if answered.is_none_or(|at| now > at + interval * 3) || absence.is_silent(node) {
+                sleepers.entry(node).or_default();
+            }
+            if away.contains(&replica) {
+                continue;
+            }
+            needs_heartbeat |= answered.is_none_or(|at| now > at + age_max);
             if let Some(index) = metrics.last_log_index.filter(|_| may_sleep) {
                 let sleeper = Sleeper { group, replica, term: metrics.vote.leader_id.term, index };
-                sleepers.entry(NodeId(member.node)).or_default().push(sleeper);
+                sleepers.entry(node).or_default().push(sleeper);
             }
         }
         (false, needs_heartbeat)
@@ -112,6 +124,15 @@ fn beat(
         // A core with a full queue must not hold up the other groups. It is asked again at the next beat.
         drop(unconstrained(opened.raft.trigger().heartbeat()).now_or_never());
     }
+}
+
+/// The members on absent nodes. A group that has no majority without them stays awake for all.
+fn away(metrics: &RaftMetrics, absence: &Absence) -> Vec<u64> {
+    let membership = metrics.membership_config.membership();
+    let absent = membership.nodes().filter(|(_, member)| absence.is_absent(NodeId(member.node)));
+    let away: Vec<u64> = absent.map(|(replica, _)| *replica).collect();
+    let has_majority = |voters: &BTreeSet<u64>| 2 * away.iter().filter(|id| voters.contains(id)).count() < voters.len();
+    if membership.get_joint_config().iter().all(has_majority) { away } else { Vec::new() }
 }
 
 async fn send(
@@ -137,10 +158,10 @@ async fn send(
         list: hash,
     };
     let sent = Moment::now();
+    let reply = tokio::time::timeout(config.election_min, Client::new(channel).pulse(request)).await;
+    connections.absence.note(node, matches!(reply, Ok(Ok(_))));
     // Without an answer, the next beat wakes the groups.
-    let Ok(Ok(reply)) = tokio::time::timeout(config.election_min, Client::new(channel).pulse(request)).await else {
-        return;
-    };
+    let Ok(Ok(reply)) = reply else { return };
     let proto::PulseReply { refused, has_list } = reply.into_inner();
     kept.store(if has_list { hash } else { 0 }, Ordering::Relaxed);
     if is_repeat && !has_list {

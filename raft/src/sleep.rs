@@ -104,9 +104,11 @@ impl Pulses {
     }
 
     /// Whether this leader has nothing left to send: it has applied its whole log, and each member has it.
-    pub(crate) fn may_sleep(&self, metrics: &RaftMetrics) -> bool {
+    /// Members that are `away` do not count.
+    pub(crate) fn may_sleep(&self, metrics: &RaftMetrics, away: &[u64]) -> bool {
         let Some(applied) = metrics.last_applied else { return false };
-        let mut others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
+        let mut others =
+            metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id && !away.contains(id));
         // A core that hangs on its disk shows no new entry. Its followers must then notice the silence.
         let has_worked = |id: u64| appended(metrics, id) >= self.proposed;
         !self.has_ended

@@ -24,6 +24,8 @@ const APPEND_BYTES: usize = 1024;
 const BATCH_BYTES: usize = 256 << 10;
 /// A stream on which no append is answered for this long is given up. Above any sane fsync.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// Time for which a trunk waits for the replies on the one that it replaces. One slow group must not hold up the others.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(crate) type Client = proto::raft_client::RaftClient<tonic::transport::Channel>;
 type Reply = Result<proto::AppendReply, Status>;
@@ -68,12 +70,16 @@ impl Shared {
 
 impl Trunk {
     /// Begins to open a trunk. `header` is a batch without appends, which names the other node.
-    pub(crate) fn open(client: Client, header: proto::AppendBatch) -> Self {
+    /// It sends nothing until `earlier` has drained, so that the appends of a group keep their order.
+    pub(crate) fn open(client: Client, header: proto::AppendBatch, earlier: Option<Self>) -> Self {
         let (queue, queued) = mpsc::unbounded_channel();
         let (opened, is_open) = watch::channel(false);
         let shared = Arc::new(Shared { window: Arc::new(Semaphore::new(WINDOW_BYTES)), owed: Mutex::default() });
         let trunk = Self { queue, shared: shared.clone(), is_open };
         tokio::spawn(async move {
+            if let Some(earlier) = earlier {
+                drop(timeout(DRAIN_TIMEOUT, earlier.shared.window.acquire_many(WINDOW_BYTES as u32)).await);
+            }
             let ended = run(client, batches(header, queued), &shared, &opened).await;
             let failure = ended.err().unwrap_or_else(|| Status::unavailable("the node has closed the stream"));
             *shared.owed() = Owed { failure: Some(failure), ..Owed::default() };

@@ -23,7 +23,7 @@ use crate::context::NodeContext;
 pub(super) enum Listener {
     Tcp(TcpListener),
     #[cfg(debug_assertions)]
-    Pipes(tokio::sync::mpsc::Receiver<io::Result<trine_raft::Wire>>),
+    Pipes(tokio::sync::mpsc::Receiver<tokio::io::DuplexStream>),
 }
 
 /// Takes the port, and returns its address.
@@ -63,7 +63,7 @@ pub(super) fn serve(context: &Arc<NodeContext>, services: &Arc<Services>, multi:
     let incoming = match listener {
         Listener::Tcp(listener) => context.book.link().incoming(listener, move || node.allows_plain()),
         #[cfg(debug_assertions)]
-        Listener::Pipes(incoming) => incoming.into(),
+        Listener::Pipes(incoming) => context.book.link().incoming_pipes(incoming),
     };
     // Ended by the process: raft must go on talking while leaders are handed over at a stop.
     tokio::spawn(async move {

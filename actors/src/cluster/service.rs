@@ -55,7 +55,9 @@ impl NodeService {
     async fn store(&self, request: SubmitRequest) -> Result<Vec<PartResult>, Status> {
         self.check(request.to.as_ref())?;
         let count = request.parts.len();
-        let submits = join_all(request.parts.into_iter().map(|p| self.services.router.submit(p.shard, p.part)));
+        let router = &self.services.router;
+        let window_end = router.window_of(&request);
+        let submits = join_all(request.parts.into_iter().map(|p| router.submit(p.shard, p.part, window_end)));
         let results = match request.deletion_changes {
             None => Some(submits.await),
             // Boxed, so that other writes do not carry this large future.

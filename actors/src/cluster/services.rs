@@ -10,7 +10,7 @@ use crate::context::registers::ClusterRegisters;
 use crate::forward::Forwarder;
 use crate::ingest::generator::Generators;
 use crate::ingest::limits::Limits;
-use crate::ingest::router::Router;
+use crate::ingest::router::{Haste, Router};
 use crate::ingest::spread::Spreader;
 use crate::integrity::ledger::NodeLedger;
 use crate::integrity::scrub::Scrubber;
@@ -61,7 +61,7 @@ impl Services {
         let services = &*self;
         let write = |parts: Vec<(u32, bytes::Bytes)>| async move {
             let on_their_way = services.ledger.intake.begin(parts.iter().map(|(_, part)| part));
-            let outcomes = services.router.write(parts).await?;
+            let outcomes = services.router.write(parts, Haste::AtOnce).await?;
             on_their_way.acknowledge(&outcomes);
             Ok(outcomes)
         };

@@ -2,6 +2,7 @@
 
 mod pieces;
 mod tick;
+mod window;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,11 +13,13 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use pieces::{Numbered, Pieces};
-use tick::Tick;
+use tick::{SMALL_BYTES, Tick};
 use tokio::time::Instant;
 use tracing::debug;
 use trine_store::part::{PartRef, PlaceError};
 use trine_store::shard::PartOutcome;
+pub use window::Haste;
+use window::Window;
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
@@ -24,9 +27,10 @@ use crate::host::level::Level;
 use crate::ingest::generator::Generators;
 use crate::ingest::late::LateSamples;
 use crate::ingest::limits::Limits;
+use crate::meta::Setting;
 use crate::rpc::outcome::from_proto;
 use crate::rpc::{answer, proto};
-use crate::shard::{HotStreams, ShardHandle, SubmitError};
+use crate::shard::{HotStreams, ShardHandle, SubmitError, entry_bytes};
 
 /// Time for which a write is retried: below the clients' usual 10 s, so that they hear a typed answer.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(8);
@@ -44,6 +48,21 @@ const MOVE_PATIENCE: Duration = Duration::from_secs(3);
 const ANSWER_PATIENCE: Duration = Duration::from_secs(4);
 /// Reason for a part that a leader on this node has not answered.
 const NOT_COMMITTED: &str = "a majority of its replicas has not stored the write in time; see `trine admin status`";
+/// A write that adds more bytes to the logs pays for its own entries, and waits for no window.
+const WAITING_BYTES_MAX: usize = 256 << 10;
+/// Small writes leave for their leaders this part of a window before its end.
+const LEAD_PARTS: u32 = 5;
+
+/// The times of the first try of a write. Retries wait for nothing.
+#[derive(Clone, Copy, Debug, Default)]
+struct Schedule {
+    /// Its parts leave this node at this time, in one message with those of other small writes.
+    leaves: Option<Instant>,
+    /// The end of the window that its parts wait for at their leaders.
+    window_end: Option<Instant>,
+    /// The field `wait_ms` for leaders on other nodes.
+    wait_ms: Option<u32>,
+}
 
 /// Hands parts to leaders.
 #[derive(Clone)]
@@ -54,6 +73,9 @@ pub(crate) struct Router {
     limits: Arc<Limits>,
     generators: Arc<Generators>,
     tick: Arc<Tick>,
+    window: Arc<Window>,
+    /// Has the small writes that wait for the window, so that they delay none of `tick`.
+    window_tick: Arc<Tick>,
     pub(crate) late: Arc<LateSamples>,
     /// Set only by [`Self::for_copies`].
     deletion_changes: Option<u64>,
@@ -66,7 +88,17 @@ impl Router {
         limits: Arc<Limits>,
         generators: Arc<Generators>,
     ) -> Self {
-        Self { context, hot, limits, generators, tick: Arc::default(), late: Arc::default(), deletion_changes: None }
+        Self {
+            context,
+            hot,
+            limits,
+            generators,
+            tick: Arc::default(),
+            window: Arc::default(),
+            window_tick: Arc::default(),
+            late: Arc::default(),
+            deletion_changes: None,
+        }
     }
 
     /// Returns a router whose writes other nodes refuse unless the requests to delete have had so many changes (ADR 0064).
@@ -74,25 +106,61 @@ impl Router {
         Self { deletion_changes, ..self.clone() }
     }
 
-    /// Hands a part to a shard's replica on this node.
-    pub(crate) async fn submit(&self, shard: u32, part: Bytes) -> Result<PartOutcome, SubmitError> {
+    /// The length of a window. `None` if no write waits.
+    fn window_length(&self) -> Option<Duration> {
+        let meta = self.context.meta();
+        let length_ms = meta.setting(Setting::WriteMaxWait);
+        (meta.level >= Level::FOURTH && length_ms > 0).then(|| Duration::from_millis(length_ms))
+    }
+
+    /// Notes a write of another node. Returns the end of the window, if it is to wait.
+    pub(crate) fn window_of(&self, request: &proto::SubmitRequest) -> Option<Instant> {
+        let wait_max = Duration::from_millis(request.wait_ms?.into());
+        self.window.follow(self.window_length()?, wait_max)
+    }
+
+    fn schedule(&self, parts: &[(u32, Bytes)], bytes: usize, haste: Haste) -> Schedule {
+        let is_light = || parts.iter().map(|(_, part)| entry_bytes(part)).sum::<usize>() <= WAITING_BYTES_MAX;
+        let Some(length) = self.window_length().filter(|_| haste == Haste::MayWait && is_light()) else {
+            return Schedule::default();
+        };
+        let Some(end) = self.window.enter(length) else { return Schedule { wait_ms: Some(0), ..Schedule::default() } };
+        let now = Instant::now();
+        // A longer write travels while it is in the CPU's cache.
+        let leaves = Some(end - length / LEAD_PARTS).filter(|leaves| bytes <= SMALL_BYTES && *leaves > now);
+        let wait_max = length.saturating_sub(leaves.unwrap_or(now) - now);
+        Schedule { leaves, window_end: Some(end), wait_ms: Some(wait_max.as_millis().max(1) as u32) }
+    }
+
+    /// Hands a part to a shard's replica on this node. It may wait there until `window_end`.
+    pub(crate) async fn submit(
+        &self,
+        shard: u32,
+        part: Bytes,
+        window_end: Option<Instant>,
+    ) -> Result<PartOutcome, SubmitError> {
         let handle = self.context.handles.load().get(&shard).cloned();
         match (handle, self.context.closed.load().get(&shard)) {
-            (Some(handle), _) => self.submit_admitted(&handle, part).await,
+            (Some(handle), _) => self.submit_admitted(&handle, part, window_end).await,
             (None, Some(why)) => Err(SubmitError::Unknown { reason: why.clone() }),
             (None, None) => Err(SubmitError::NotLeader { leader_node: None }),
         }
     }
 
     /// Leaves out the new series and streams that have no room.
-    async fn submit_admitted(&self, handle: &ShardHandle, part: Bytes) -> Result<PartOutcome, SubmitError> {
+    async fn submit_admitted(
+        &self,
+        handle: &ShardHandle,
+        part: Bytes,
+        window_end: Option<Instant>,
+    ) -> Result<PartOutcome, SubmitError> {
         let unchecked = self.limits.unchecked(handle);
         let (part, left_out) = self.limits.admit_series(handle, part, unchecked.as_ref()).await?;
         self.generators.before_part(handle, &part);
         let outcome = match &left_out {
             // Nothing is left to store.
             Some(left_out) if left_out.is_all => PartOutcome::default(),
-            _ => handle.submit(part.clone()).await?,
+            _ => handle.submit_by(part.clone(), window_end).await?,
         };
         let outcome = match left_out {
             Some(left_out) => left_out.complete(outcome),
@@ -107,10 +175,13 @@ impl Router {
 
     /// All parts of one request. Ok once each is fsynced on a majority and visible; outcomes in the order of the parts.
     /// On an error some parts may have been applied: repeating the request completes it.
-    pub(crate) async fn write(&self, parts: Vec<(u32, Bytes)>) -> Result<Vec<PartOutcome>, WriteError> {
+    pub(crate) async fn write(&self, parts: Vec<(u32, Bytes)>, haste: Haste) -> Result<Vec<PartOutcome>, WriteError> {
         let started = Instant::now();
         let deadline = started + WRITE_DEADLINE;
-        let small = self.tick.enter(parts.iter().map(|(_, part)| part.len()).sum());
+        let bytes = parts.iter().map(|(_, part)| part.len()).sum();
+        let mut schedule = self.schedule(&parts, bytes, haste);
+        let small = schedule.window_end.is_none().then(|| self.tick.enter(bytes)).flatten();
+        schedule.leaves = small.as_ref().map_or(schedule.leaves, |small| small.due);
         let mut pieces = Pieces::new(parts.len());
         let mut left: Vec<Numbered> =
             parts.into_iter().enumerate().map(|(i, (shard, part))| (i, shard, part)).collect();
@@ -128,14 +199,14 @@ impl Router {
                     left = pieces.follow(left, &meta, &self.context.spreads());
                 }
             }
-            let due = small.as_ref().and_then(|small| small.due).filter(|_| attempt == 0);
+            let schedule = std::mem::take(&mut schedule);
             attempt += 1;
             let mut by_node: BTreeMap<u64, Vec<Numbered>> = BTreeMap::new();
             for numbered in left.drain(..) {
                 let node = self.context.leader_of(numbered.1, attempt);
                 by_node.entry(node.unwrap_or(0)).or_default().push(numbered);
             }
-            let sends = by_node.into_iter().map(|(node, parts)| self.send(node, parts, due, deadline));
+            let sends = by_node.into_iter().map(|(node, parts)| self.send(node, parts, schedule, deadline));
             for (part, result) in join_all(sends).await.into_iter().flatten() {
                 match result {
                     Ok(outcome) => pieces.note(part.0, outcome),
@@ -190,27 +261,28 @@ impl Router {
         replicas.iter().any(|r| live.get(&r.node).is_some_and(|p| p.ready && !p.disk_full))
     }
 
-    /// Hands parts to their leaders on one node, at the tick `due` or at once.
+    /// Hands parts to their leaders on one node.
     async fn send(
         &self,
         node: u64,
         parts: Vec<Numbered>,
-        due: Option<Instant>,
+        schedule: Schedule,
         deadline: Instant,
     ) -> Vec<(Numbered, Result<PartOutcome, SubmitError>)> {
         if node == 0 {
             return parts.into_iter().map(|p| (p, Err(SubmitError::NotLeader { leader_node: None }))).collect();
         }
         if node == self.context.node_id() {
-            if let Some(due) = due {
-                tokio::time::sleep_until(due).await;
+            if let Some(leaves) = schedule.leaves {
+                tokio::time::sleep_until(leaves).await;
             }
-            let submits = parts.iter().map(|(_, shard, part)| self.submit(*shard, part.clone())).collect();
+            let submits =
+                parts.iter().map(|(_, shard, part)| self.submit(*shard, part.clone(), schedule.window_end)).collect();
             let results = while_progressing(submits, deadline - RETRY_PAUSE).await;
             let late = || Err(SubmitError::Unknown { reason: NOT_COMMITTED.to_owned() });
             return parts.into_iter().zip(results).map(|(part, result)| (part, result.unwrap_or_else(late))).collect();
         }
-        let results = self.send_remote(node, &parts, due, deadline).await;
+        let results = self.send_remote(node, &parts, schedule, deadline).await;
         match results {
             Ok(results) => parts.into_iter().zip(results).collect(),
             Err(error) => {
@@ -225,7 +297,7 @@ impl Router {
         &self,
         node: u64,
         parts: &[Numbered],
-        due: Option<Instant>,
+        schedule: Schedule,
         deadline: Instant,
     ) -> Result<Vec<Result<PartOutcome, SubmitError>>, PeerError> {
         let mut client = self.context.peers.client(node)?;
@@ -236,9 +308,11 @@ impl Router {
                 .map(|(_, shard, part)| proto::ShardPart { shard: *shard, part: part.clone() })
                 .collect(),
             deletion_changes: self.deletion_changes,
+            wait_ms: schedule.wait_ms,
         };
-        let reply = match due.filter(|_| self.context.meta().level >= Level::THIRD) {
-            Some(due) => self.tick.submit((node, client), request, due).await?,
+        let tick = if schedule.window_end.is_some() { &self.window_tick } else { &self.tick };
+        let reply = match schedule.leaves.filter(|_| self.context.meta().level >= Level::THIRD) {
+            Some(leaves) => tick.submit((node, client), request, leaves).await?,
             None => {
                 let patience = deadline.saturating_duration_since(Instant::now());
                 let mut request = tonic::Request::new(request);

@@ -29,6 +29,7 @@ use crate::error::WriteError;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::ingest::router::Haste;
 use crate::scatter::{Asked, Reply};
 
 /// Time limits for a window, and for one stretch of its lines.
@@ -125,6 +126,7 @@ impl Copier {
         let asked = Asked {
             shards: shards.to_vec(),
             points: Vec::new(),
+            with_votes: false,
             readers: Readers::Leaders,
             accept_incomplete: leniency.damage,
         };
@@ -290,7 +292,7 @@ impl<'a> Job<'a> {
                 #[cfg(debug_assertions)]
                 bugs.pass("copy-write").await;
                 let on_their_way = ledger.intake.begin(parts.iter().map(|(_, part)| part));
-                let outcomes = router.write(parts.clone()).await?;
+                let outcomes = router.write(parts.clone(), Haste::AtOnce).await?;
                 on_their_way.acknowledge(&outcomes);
                 #[cfg(debug_assertions)]
                 bugs.pass("copy-written").await;

@@ -21,7 +21,7 @@ use trine_store::shard::{ShardConfig, ShardState, remove_dir};
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::host::device::WalDevice;
-use crate::ingest::router::Router;
+use crate::ingest::router::{Haste, Router};
 use crate::integrity::ledger::NodeLedger;
 use crate::meta::{Aside, Command, LineDeletes, NodeRecord, decode, encode};
 use crate::rpc::proto;
@@ -101,7 +101,7 @@ impl Salvage {
         }
         let parts = self.router.divide(&part).map_err(other)?;
         let on_their_way = self.ledger.intake.begin(parts.iter().map(|(_, part)| part));
-        let outcomes = self.router.write(parts).await.map_err(other)?;
+        let outcomes = self.router.write(parts, Haste::AtOnce).await.map_err(other)?;
         on_their_way.acknowledge(&outcomes);
         match outcomes.iter().any(|outcome| outcome.over_limit.is_some()) {
             true => Err(io::Error::other("a tenant is at its limit of active series or streams; raise it")),

@@ -1,4 +1,5 @@
 //! Clients of the other nodes: one connection a node, made when it is needed, following changes of its address.
+//! If that connection is compressed, blocks get a plain one of their own.
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -39,20 +40,29 @@ pub(crate) struct Call {
     pub(crate) to: Option<Addressed>,
 }
 
+type Clients = Mutex<HashMap<u64, (Address, NodeClient<Channel>)>>;
+
 /// Connections to peers by node id.
 #[derive(Debug)]
 pub struct Peers {
     book: Arc<PeerBook>,
     window_bytes: u32,
     cluster: Mutex<String>,
-    clients: Mutex<HashMap<u64, (Address, NodeClient<Channel>)>>,
+    clients: Clients,
+    block_clients: Clients,
 }
 
 impl Peers {
     pub fn new(book: Arc<PeerBook>, memory_budget_bytes: u64) -> Self {
         // A full window stops all replies of a peer. It follows the memory of queries, so that their accounts refuse first.
         let window_bytes = (memory_budget_bytes / 4).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) as u32;
-        Self { book, window_bytes, cluster: Mutex::new(String::new()), clients: Mutex::new(HashMap::new()) }
+        Self {
+            book,
+            window_bytes,
+            cluster: Mutex::new(String::new()),
+            clients: Clients::default(),
+            block_clients: Clients::default(),
+        }
     }
 
     /// Names the cluster in every later request.
@@ -68,8 +78,22 @@ impl Peers {
 
     /// A client of a node whose address is known.
     pub fn client(&self, node: u64) -> Result<NodeClient<Channel>, PeerError> {
-        let address = self.book.address(NodeId(node)).ok_or(PeerError::NoAddress { node })?;
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        self.kept(&self.clients, node, self.address(node)?)
+    }
+
+    /// The same for blocks, which are compressed already.
+    fn block_client(&self, node: u64) -> Result<NodeClient<Channel>, PeerError> {
+        let address = self.address(node)?;
+        let plain = address.clone().uncompressed();
+        self.kept(if plain == address { &self.clients } else { &self.block_clients }, node, plain)
+    }
+
+    fn address(&self, node: u64) -> Result<Address, PeerError> {
+        self.book.address(NodeId(node)).ok_or(PeerError::NoAddress { node })
+    }
+
+    fn kept(&self, clients: &Clients, node: u64, address: Address) -> Result<NodeClient<Channel>, PeerError> {
+        let mut clients = clients.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, client)) = clients.get(&node)
             && *at == address
         {
@@ -129,7 +153,7 @@ impl BlockSource for Peers {
         offset: u64,
         is_new: bool,
     ) -> io::Result<BoxStream<'static, io::Result<Bytes>>> {
-        let mut client = self.client(node.0).map_err(io::Error::other)?;
+        let mut client = self.block_client(node.0).map_err(io::Error::other)?;
         let request = ReadBlockRequest { to: self.to(node.0), shard, file: file.to_owned(), offset, is_new };
         let stream = client.read_block(request).await.map_err(failed)?.into_inner();
         Ok(stream.map(|chunk| chunk.map(|c| c.data).map_err(failed)).boxed())

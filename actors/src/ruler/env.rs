@@ -18,6 +18,7 @@ use super::refusals::Refusals;
 use super::{Around, Ruler, results, share, throttle};
 use crate::context::registers::{ClusterRegisters, Register, RegisterChange, RegisterError};
 use crate::error::WriteError;
+use crate::ingest::router::Haste;
 
 /// Pause between two tries while a shard or a majority is missing.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -201,7 +202,7 @@ impl RuleEnv for Ruler {
             parts.extend(changes.parts(&self.spreader.spreads(), shard_of));
             parts
         });
-        self.offer(&parts).await
+        self.offer(&parts, Haste::MayWait).await
     }
 
     fn send(&self, alerts: Vec<Notification>, accepted: impl FnOnce(Vec<bool>) + Send + 'static) {

@@ -24,6 +24,8 @@ pub(super) struct Cover {
     /// Sorted.
     pub(super) shards: Vec<u32>,
     pub(super) route: Route,
+    /// Whether `route` serves a small query better than the leaders: it stays on this node, or avoids a slow one.
+    pub(super) beats_leaders: bool,
     made_at: Instant,
 }
 
@@ -53,7 +55,8 @@ impl Covers {
         };
         let route = fewest_nodes(&meta, me, &is_fit);
         let shards = meta.shards.keys().copied().collect();
-        let cover = Arc::new(Cover { meta, shards, route, made_at: Instant::now() });
+        let beats_leaders = route.keys().eq([&me]) || meta.nodes.keys().any(|node| context.is_slow(*node));
+        let cover = Arc::new(Cover { meta, shards, route, beats_leaders, made_at: Instant::now() });
         self.0.store(Some(cover.clone()));
         cover
     }

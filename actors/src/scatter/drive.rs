@@ -1,6 +1,7 @@
 //! Chooses the nodes for the shards of one scatter, and retries until each shard has answered or is left out.
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -19,8 +20,11 @@ use super::cover::{Cover, Route};
 use super::damage::Patience;
 use super::forward::{NodeAnswer, Out, tentative};
 use super::missed::Missed;
+use super::session::Session;
+use super::votes::{Votes, other_voters};
 use super::{Asked, ClusterScatter, Reply};
 use crate::error::PeerError;
+use crate::host::level::Level;
 use crate::rpc::{STREAM_WINDOW_BYTES, answer, proto};
 use crate::shard::ShardHandle;
 
@@ -83,15 +87,11 @@ impl Drive {
         let mut pending = Vec::new();
         let mut missed = Missed::default();
         let mut patience = Patience::until(self.started + self.give_up.saturating_duration_since(self.started) / 2);
-        let (mut readers, mut route) = self.first_route();
+        let (mut readers, mut route, mut votes) = self.first_route();
         for attempt in 2.. {
-            let accept_incomplete = patience.accept_incomplete();
-            let asks = route.into_iter().map(|(node, shards)| {
-                let points = session.map(|session| session.points(&shards)).unwrap_or_default();
-                self.ask(node, Asked { shards, points, readers, accept_incomplete })
-            });
-            let asks: Vec<_> = asks.collect();
-            for answer in join_all(asks).await {
+            let mut knows_leaders = true;
+            for answer in self.ask_route(route, (readers, votes.as_ref()), session, patience.accept_incomplete()).await
+            {
                 if answer.over {
                     return;
                 }
@@ -111,6 +111,7 @@ impl Drive {
                     if is_of_leader || leader.is_some() {
                         self.scatter.context.leaders.set(shard, leader);
                     }
+                    knows_leaders &= leader.is_some();
                     missed.note(shard, answer.node.as_deref().filter(|_| is_of_leader), reason);
                     pending.push(shard);
                 }
@@ -120,7 +121,9 @@ impl Drive {
             }
             pending.sort_unstable();
             pending.dedup();
-            if readers == Readers::Leaders {
+            // This node may only have guessed wrong, because it has no replica of a shard. It then tries once more in the same way.
+            votes = votes.filter(|_| attempt == 2 && knows_leaders && children.is_empty());
+            if readers == Readers::Leaders && votes.is_none() {
                 if Instant::now() + RETRY_PAUSE >= self.give_up {
                     break;
                 }
@@ -133,15 +136,43 @@ impl Drive {
         self.leave_out(pending, self.shards.len() + children.len(), missed).await;
     }
 
-    /// Chooses the fewest nodes for a small query. Any other one needs the cores, memory and caches of all leaders.
-    fn first_route(&self) -> (Readers, Route) {
-        if self.slot.is_none() && self.cover.meta.nodes.len() == 1 {
-            (Readers::Leaders, Route::from([(self.scatter.context.node_id(), self.shards.clone())]))
-        } else if self.slot.is_none() && self.cover.readers() == Readers::Any && self.is_small() {
-            (Readers::Any, self.cover.route.clone())
-        } else {
-            (Readers::Leaders, self.leaders_of(&self.shards, 1))
+    /// Asks the nodes of a route at once. A node that is asked only for its votes delays no answer.
+    async fn ask_route(
+        &self,
+        route: Route,
+        (readers, votes): (Readers, Option<&Votes>),
+        session: Option<&Session>,
+        accept_incomplete: bool,
+    ) -> Vec<NodeAnswer> {
+        let ask = |(node, shards): (u64, Vec<u32>)| {
+            let points = session.map(|session| session.points(&shards)).unwrap_or_default();
+            self.ask(node, Asked { shards, points, readers, accept_incomplete, with_votes: votes.is_some() }, votes)
+        };
+        let voters = votes.map(|_| other_voters(&self.cover.meta, &route)).unwrap_or_default();
+        let mut voting = join_all(voters.into_iter().map(|node| ask((node, Vec::new()))).collect::<Vec<_>>());
+        let mut answers = join_all(route.into_iter().map(ask).collect::<Vec<_>>());
+        tokio::select! {
+            biased;
+            answers = &mut answers => answers,
+            _ = &mut voting => answers.await,
         }
+    }
+
+    /// A large query needs the cores, memory and caches of all leaders. A small one goes to the fewest nodes, unless their
+    /// confirmations would take more calls.
+    fn first_route(&self) -> (Readers, Route, Option<Votes>) {
+        if self.slot.is_some() {
+            return (Readers::Leaders, self.leaders_of(&self.shards, 1), None);
+        }
+        if self.cover.meta.nodes.len() == 1 {
+            return (Readers::Leaders, Route::from([(self.scatter.context.node_id(), self.shards.clone())]), None);
+        }
+        // The queries of a session share their read points instead.
+        let counts_votes = self.cover.meta.level >= Level::FOURTH && self.scatter.session.is_none();
+        if (self.cover.beats_leaders || !counts_votes) && self.cover.readers() == Readers::Any && self.is_small() {
+            return (Readers::Any, self.cover.route.clone(), None);
+        }
+        (Readers::Leaders, self.leaders_of(&self.shards, 1), counts_votes.then(|| Votes::new(&self.scatter.context)))
     }
 
     /// Judges by a few replicas of this node, because series are spread evenly over the shards.
@@ -192,14 +223,14 @@ impl Drive {
         self.out().send(item).await;
     }
 
-    async fn ask(&self, node: u64, asked: Asked) -> NodeAnswer {
+    async fn ask(&self, node: u64, asked: Asked, votes: Option<&Votes>) -> NodeAnswer {
         if node == 0 {
             return again(None, asked.shards, "no leader is known");
         }
         let reply_bytes_max = self.scatter.context.budget.shares.query;
         let limits = FragmentLimits::new(reply_bytes_max, self.ctx.deadline, self.ctx.memory.clone());
         let name: Arc<str> = self.scatter.context.node_name(node).into();
-        let replies = if node == self.scatter.context.node_id() {
+        let mut replies = if node == self.scatter.context.node_id() {
             let fragment = self.fragment.clone();
             self.scatter.local(fragment, self.ctx.tenant.clone(), asked.clone(), limits)
         } else {
@@ -208,6 +239,14 @@ impl Drive {
                 Err(error) => return again(Some(name), asked.shards, &error.to_string()),
             }
         };
+        if let Some(votes) = votes
+            && !votes.confirm(&mut replies).await
+        {
+            return again(Some(name), asked.shards, "no majority has confirmed its leader");
+        }
+        if asked.shards.is_empty() {
+            return NodeAnswer::default();
+        }
         let replies = match asked.readers {
             Readers::Leaders => replies,
             Readers::Any => {
@@ -229,7 +268,7 @@ impl Drive {
             to: self.scatter.context.peers.to(node),
             tenant: self.ctx.tenant.to_string(),
             language: u32::from(self.fragment.language as u8),
-            payload: self.fragment.payload.clone(),
+            payload: if asked.shards.is_empty() { Default::default() } else { self.fragment.payload.clone() },
             shards: asked.shards.clone(),
             timeout_ms: patience.as_millis() as u64,
             reply_bytes_max: limits.reply_bytes_max,
@@ -238,7 +277,9 @@ impl Drive {
             points: if self.cover.readers() == Readers::Any { asked.points.clone() } else { Vec::new() },
             is_for_rules: self.ctx.memory.is_for_rules(),
             payer: (*self.ctx.memory.tenant() != self.ctx.tenant).then(|| self.ctx.memory.tenant().to_string()),
+            with_votes: asked.with_votes,
         });
+        self.scatter.sent.fetch_add(1, Ordering::Relaxed);
         request.set_timeout(patience);
         let begin = if asked.readers == Readers::Any { FOLLOWER_OPEN_TIMEOUT } else { OPEN_PATIENCE };
         let begin = begin.min(self.give_up.saturating_duration_since(Instant::now()));

@@ -86,6 +86,8 @@ impl Out<'_> {
             && let Some(reply) = replies.next().await
         {
             match reply {
+                // They were counted before.
+                Ok(Reply::Votes(_)) => {}
                 Ok(Reply::Frame(frame)) => {
                     held_bytes += frame.len();
                     held.push(Ok(Item::Frame(frame)));

@@ -9,7 +9,7 @@ use trine_query::fragment::{Fragment, FragmentLimits, Sink};
 use trine_query::promql::{Cost, Demand};
 use trine_query::slots::{Task, Turn};
 use trine_query::{Error, Result, run_fragment};
-use trine_raft::Readers;
+use trine_raft::{Claim, Readers};
 use trine_store::shard::ShardView;
 
 use super::cold::{self, ColdPart, HELD_BYTES_MAX};
@@ -29,6 +29,8 @@ pub(crate) struct Asked {
     pub(crate) readers: Readers,
     /// Answer without what damaged blocks hold, and say so.
     pub(crate) accept_incomplete: bool,
+    /// The asking node confirms the leaders, by the votes that each node reports first.
+    pub(crate) with_votes: bool,
 }
 
 type Replies = Vec<Result<Reply>>;
@@ -63,7 +65,14 @@ impl ClusterScatter {
         tx: mpsc::Sender<Replies>,
     ) {
         let handles = self.context.handles();
-        let Taken { mut views, mut done, refused } = self.take_views(&handles, &asked).await;
+        let mut claims = Vec::new();
+        if let Some(multi) = self.context.multi.get().filter(|_| asked.with_votes) {
+            claims.extend(asked.shards.iter().map(|shard| handles.get(shard)?.group.claim()));
+            if tx.send(vec![Ok(Reply::Votes(multi.report_votes(claims.iter().flatten())))]).await.is_err() {
+                return;
+            }
+        }
+        let Taken { mut views, mut done, refused } = self.take_views(&handles, &asked, &claims).await;
         if (!refused.is_empty() && tx.send(refused).await.is_err()) || views.is_empty() {
             return;
         }
@@ -92,8 +101,9 @@ impl ClusterScatter {
         drop(tx.send(closing).await);
     }
 
-    /// Takes the view of each replica that has reached a read point of the query (P2).
-    async fn take_views(&self, handles: &BTreeMap<u32, ShardHandle>, asked: &Asked) -> Taken {
+    /// Takes the view of each replica that has reached a read point of the query (P2). A shard with a reported claim needs
+    /// no confirmation here.
+    async fn take_views(&self, handles: &BTreeMap<u32, ShardHandle>, asked: &Asked, claims: &[Option<Claim>]) -> Taken {
         let count = asked.shards.len();
         let mut taken =
             Taken { views: Vec::with_capacity(count), done: Vec::with_capacity(count), refused: Vec::new() };
@@ -104,7 +114,10 @@ impl ClusterScatter {
                 taken.refused.push(Ok(Reply::NotLeader { shard, leader: None }));
                 continue;
             };
-            let point = asked.points.get(nth).copied().filter(|point| *point > 0 && handle.view().position >= *point);
+            let point = match claims.get(nth) {
+                Some(Some(claim)) => Some(claim.read_point().await),
+                _ => asked.points.get(nth).copied().filter(|point| *point > 0 && handle.view().position >= *point),
+            };
             if point.is_none() {
                 unconfirmed.push(handle.group.id());
             }

@@ -3,6 +3,7 @@ use bytes::Bytes;
 use trine_query::completeness::Fetched;
 use trine_query::memory::Exceeded;
 use trine_query::{Error, Result};
+use trine_raft::VoteReport;
 use trine_store::slots::SlotRange;
 
 use crate::rpc::proto::{self, fragment_reply};
@@ -10,6 +11,8 @@ use crate::rpc::proto::{self, fragment_reply};
 /// One reply of a node.
 #[derive(Debug)]
 pub(crate) enum Reply {
+    /// The first reply, if the query asks for votes.
+    Votes(VoteReport),
     Frame(Bytes),
     /// `incomplete` says what is missing.
     Done {
@@ -36,6 +39,9 @@ impl Reply {
     pub(crate) fn from_proto(reply: proto::FragmentReply) -> Result<Self> {
         use fragment_reply::Item as I;
         match reply.item {
+            Some(I::Votes(report)) => VoteReport::decode(&report)
+                .map(Self::Votes)
+                .map_err(|error| Error::Corrupt { what: "report of votes", reason: error.to_string() }),
             Some(I::Frame(frame)) => Ok(Self::Frame(frame)),
             Some(I::Done(proto::ShardDone {
                 shard,
@@ -71,6 +77,7 @@ impl Reply {
     pub(crate) fn into_proto(reply: Result<Self>) -> proto::FragmentReply {
         use fragment_reply::Item as I;
         let item = match reply {
+            Ok(Self::Votes(report)) => I::Votes(report.encode()),
             Ok(Self::Frame(frame)) => I::Frame(frame),
             Ok(Self::Done { shard, replica, position, incomplete, children, fetched }) => {
                 let child = |(shard, slots): (u32, SlotRange)| proto::NewShard {

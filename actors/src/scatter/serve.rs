@@ -40,6 +40,7 @@ impl ClusterScatter {
             points: request.points,
             readers: if request.any_replica { Readers::Any } else { Readers::Leaders },
             accept_incomplete: request.accept_incomplete,
+            with_votes: request.with_votes,
         };
         Ok(watched(self.local(fragment, tenant, asked, limits), memory, deadline))
     }

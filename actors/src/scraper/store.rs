@@ -17,6 +17,7 @@ use super::ClusterEnv;
 use crate::context::NodeContext;
 use crate::error::WriteError;
 use crate::ingest::late::LateSamples;
+use crate::ingest::router::Haste;
 use crate::ingest::sample_parts::Parts;
 use crate::meta::Setting;
 
@@ -62,7 +63,7 @@ pub(super) async fn store(
         tokio::time::sleep(over.retry_after.max(RETRY_PAUSE)).await;
     }
     let on_their_way: Vec<_> = parts.iter().map(|(_, part)| intake.begin(std::iter::once(part))).collect();
-    let together = tokio::time::timeout(TOGETHER_PATIENCE, env.router.write(parts.clone())).await;
+    let together = tokio::time::timeout(TOGETHER_PATIENCE, env.router.write(parts.clone(), Haste::MayWait)).await;
     drop(scrapes);
     let outcomes: Vec<Result<PartOutcome, WriteError>> = match together {
         Ok(Ok(outcomes)) => outcomes.into_iter().map(Ok).collect(),
@@ -100,7 +101,7 @@ async fn write_alone(
     let (held, mut pause) = (memory.hold_spare(part.1.len() as u64), RETRY_PAUSE);
     loop {
         let is_last = held.is_none() || env.now_ms() + pause.as_millis() as i64 >= until_ms;
-        match env.router.write(vec![part.clone()]).await {
+        match env.router.write(vec![part.clone()], Haste::AtOnce).await {
             Ok(mut outcomes) => return Ok(outcomes.pop().unwrap_or_default()),
             Err(error) if is_last || matches!(error, WriteError::Invalid { .. }) => return Err(error),
             Err(_) => tokio::time::sleep(pause).await,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix::Addr;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::time::Instant;
 use trine_raft::Group;
 use trine_store::entry::{SealReason, encode_register, encode_seal, encode_seal_rows};
 use trine_store::fair::Claim;
@@ -61,13 +62,11 @@ pub(super) enum Work {
         part: Bytes,
         done: oneshot::Sender<Result<PartOutcome, SubmitError>>,
         _held: PartRoom,
+        /// The part may wait for others until then.
+        window_end: Option<Instant>,
     },
     /// An entry without parts.
-    Entry {
-        payload: Vec<u8>,
-        ends: Ends,
-        done: oneshot::Sender<Result<Answered, SubmitError>>,
-    },
+    Entry { payload: Vec<u8>, ends: Ends, done: oneshot::Sender<Result<Answered, SubmitError>> },
 }
 
 /// The memory of a part in flight, until it is dropped.
@@ -121,6 +120,11 @@ pub struct ShardHandle {
 impl ShardHandle {
     /// Proposes a part; returns once it is committed and visible. Refuses instead of queueing without bound.
     pub async fn submit(&self, part: Bytes) -> Result<PartOutcome, SubmitError> {
+        self.submit_by(part, None).await
+    }
+
+    /// The same for a part that may wait for others until `window_end`.
+    pub(crate) async fn submit_by(&self, part: Bytes, window_end: Option<Instant>) -> Result<PartOutcome, SubmitError> {
         if !self.group.is_leader() {
             return Err(SubmitError::NotLeader { leader_node: self.group.leader_node().map(|node| node.0) });
         }
@@ -129,7 +133,7 @@ impl ShardHandle {
         }
         let held = self.room_for(&part)?;
         let (done, outcome) = oneshot::channel();
-        let work = Work::Part { part, done, _held: held };
+        let work = Work::Part { part, done, _held: held, window_end };
         self.work.try_send(work).map_err(|_| SubmitError::Busy { what: SubmitError::QUEUE })?;
         let outcome = outcome.await.map_err(|_| stopped())??;
         self.observed.marks.released().await;

@@ -21,6 +21,7 @@ use super::fetch::{BlockSource, Fetches, partial_of};
 use crate::error::chain;
 use crate::host::budget::Budget;
 use crate::host::level::Level;
+use crate::meta::MetaState;
 
 /// Smaller heads and inputs are not worth the calls.
 const BYTES_MIN: u64 = 64 << 10;
@@ -138,6 +139,7 @@ pub(super) struct LeaderBlocks {
     pub(super) node: NodeId,
     /// Unset while the replica replays its log.
     pub(super) status: OnceLock<watch::Receiver<GroupStatus>>,
+    pub(super) meta: watch::Receiver<Arc<MetaState>>,
     pub(super) source: Arc<dyn BlockSource>,
     pub(super) fetches: Arc<Fetches>,
     pub(super) budget: Arc<Budget>,
@@ -175,7 +177,8 @@ impl LeaderBlocks {
     }
 
     fn wanted(&self, work: Work, index: u64, files: Vec<String>, hurry: &Arc<AtomicBool>) -> Option<Wanted> {
-        Some(Wanted { work, index, files, leader: self.leader()?, since: Instant::now(), hurry: hurry.clone() })
+        let leader = self.leader().filter(|leader| !self.meta.borrow().writes_own_blocks(self.node.0, leader.0))?;
+        Some(Wanted { work, index, files, leader, since: Instant::now(), hurry: hurry.clone() })
     }
 
     /// The leader's node, if it is another one.

@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use trine_raft::{Group, ProposeError, Proposed};
 use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body, encode_raise};
 use trine_store::model::{Signal, Spreads};
-use trine_store::part::{PartRef, Remainder};
+use trine_store::part::{PartHead, PartRef, Remainder};
 use trine_store::shard::{Expired, PartOutcome, ProposerTable};
 use trine_store::slots::{Share, SlotRange};
 
@@ -38,6 +38,23 @@ const LINGER: Duration = Duration::from_millis(1);
 const DENSE_FOR: Duration = Duration::from_millis(20);
 /// Parts of this length together are worth an entry. Shorter ones wait for the entry in flight.
 const SMALL_BYTES: usize = 32 << 10;
+
+/// Estimates the bytes that a part adds to an entry. References replace the labels of series there.
+pub(crate) fn entry_bytes(part: &[u8]) -> usize {
+    const SAMPLE_BYTES: usize = 16;
+    match PartHead::decode(part) {
+        Ok(head) if head.signal == Signal::Metrics => part.len().min(head.facts_count as usize * SAMPLE_BYTES),
+        _ => part.len(),
+    }
+}
+
+/// The parts that wait for the end of a window (ADR 0072).
+#[derive(Default)]
+struct Gathered {
+    parts: Vec<Pending>,
+    entry_bytes: usize,
+    end: Option<Instant>,
+}
 
 /// A part on its way.
 struct Pending {
@@ -88,6 +105,7 @@ pub(super) struct Proposer {
     table: ProposerTable,
     /// Term in which the table began: another leader may have replaced it since.
     term: u64,
+    gathered: Gathered,
     waiting: VecDeque<Pending>,
     in_flight: FuturesOrdered<InFlight>,
     /// The last time at which a part came while another one was here.
@@ -117,6 +135,7 @@ impl Proposer {
             stamp_ms,
             table,
             term: 0,
+            gathered: Gathered::default(),
             waiting,
             in_flight,
             met: None,
@@ -133,15 +152,17 @@ impl Proposer {
                 self.propose_waiting();
                 continue;
             }
+            let wake = self.due.or(self.gathered.end);
             tokio::select! {
                 biased;
                 Some((carried, result)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.settle(carried, result);
                 }
-                () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
+                () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {
                     if let Ok(work) = self.work.try_recv() {
                         self.take(work);
                     }
+                    self.end_window();
                     self.due = None;
                 }
                 work = self.work.recv(), if room && self.due.is_none() => match work {
@@ -164,10 +185,15 @@ impl Proposer {
         let (mut next, now) = (Some(first), Instant::now());
         while let Some(work) = next {
             match work {
-                Work::Part { part, done, _held } => {
+                Work::Part { part, done, _held, window_end: Some(end) } if end > now => {
+                    self.gather(Pending { part, done, expired: None, _held }, end);
+                }
+                Work::Part { part, done, _held, .. } => {
                     if !self.waiting.is_empty() || !self.in_flight.is_empty() {
                         self.met = Some(now);
                     }
+                    // There will be an entry anyway.
+                    self.end_window();
                     self.waiting.push_back(Pending { part, done, expired: None, _held })
                 }
                 Work::Entry { payload, ends, done } => return self.propose_entry(payload, ends, done),
@@ -175,7 +201,23 @@ impl Proposer {
             next = if self.waiting.len() < 1024 { self.work.try_recv().ok() } else { None };
         }
         let is_dense = self.met.is_some_and(|met| now < met + DENSE_FOR);
-        self.due = (is_dense && self.in_flight.is_empty() && self.has_little()).then(|| now + LINGER);
+        let lingers = is_dense && !self.waiting.is_empty() && self.in_flight.is_empty() && self.has_little();
+        self.due = lingers.then(|| now + LINGER);
+    }
+
+    /// Keeps a part until the end of its window, unless the entry is full.
+    fn gather(&mut self, pending: Pending, end: Instant) {
+        let gathered = &mut self.gathered;
+        gathered.entry_bytes += entry_bytes(&pending.part);
+        gathered.end = Some(gathered.end.map_or(end, |earlier| earlier.min(end)));
+        gathered.parts.push(pending);
+        if gathered.entry_bytes >= ENTRY_BYTES_TARGET {
+            self.end_window();
+        }
+    }
+
+    fn end_window(&mut self) {
+        self.waiting.extend(std::mem::take(&mut self.gathered).parts);
     }
 
     fn has_little(&self) -> bool {
@@ -196,6 +238,7 @@ impl Proposer {
 
     fn propose_entry(&mut self, payload: Vec<u8>, ends: Ends, done: oneshot::Sender<Result<Answered, SubmitError>>) {
         // What waits was submitted before, and belongs into the head that the entry may close.
+        self.end_window();
         while !self.waiting.is_empty() {
             self.propose_waiting();
         }

@@ -120,6 +120,7 @@ impl Replica {
             source: context.source.clone(),
             fetches: context.fetches.clone(),
             budget: context.budget.clone(),
+            meta: context.meta.clone(),
             new_blocks: context.new_blocks.clone(),
             runtime: tokio::runtime::Handle::current(),
         });

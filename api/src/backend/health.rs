@@ -55,6 +55,8 @@ pub struct Troubles {
     pub alertmanagers: Vec<String>,
     /// Reasons why scrape jobs may lack targets.
     pub scraping: Vec<String>,
+    /// Some connections to other zones are plain, because their memory has reached its limit.
+    pub lacks_compression: bool,
     /// Shard that has moved too often lately, because of which nothing is balanced by itself.
     pub restless: Option<u32>,
     /// Error of Prometheus' configuration, because of which an older one is in force.

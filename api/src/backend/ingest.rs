@@ -85,8 +85,9 @@ pub trait Ingest: Send + Sync + 'static {
     async fn settle(&self, time_ns: i64) -> Result<(), WriteError>;
 
     /// Writes all parts of one request, which are of one tenant and signal. Returns once every part is fsynced on a majority
-    /// and visible to queries. The outcomes have the order of `parts`.
-    async fn write(&self, parts: Vec<ShardPart>) -> Result<Vec<PartOutcome>, WriteError>;
+    /// and visible to queries. The outcomes have the order of `parts`. With `may_wait`, the parts may first wait for those of
+    /// other requests.
+    async fn write(&self, parts: Vec<ShardPart>, may_wait: bool) -> Result<Vec<PartOutcome>, WriteError>;
 
     /// Renews the lease of a pair's elected replica, or elects the claimant once that lease has run out.
     async fn elect(&self, claim: &ReplicaClaim) -> Result<Election, WriteError>;

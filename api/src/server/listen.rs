@@ -21,6 +21,7 @@ use super::connections::{Connections, Slot};
 use super::tls::Tls;
 use crate::request::connection::http2::HEADERS_BYTES_MAX;
 use crate::request::connection::{Activity, Socket, Watched, Wire, long_query};
+use crate::request::haste;
 use crate::state::stopping::Stopping;
 
 /// Longest pause between two requests of a connection. Agents that send every minute keep theirs. A request head that has
@@ -175,14 +176,14 @@ async fn run_connection(
         }
         let refused = long_query::restore(&mut request);
         let (router, progress, end) = (router.clone(), progress.clone(), end.clone());
-        let busy = connection.activity().busy();
+        let (pause, busy) = (connection.activity().pause(), connection.activity().busy());
         async move {
             let _busy = busy;
             if let Some(answer) = refused {
                 return Ok::<Response, Infallible>(answer);
             }
             let version = request.version();
-            let mut response = router.oneshot(request).await?;
+            let mut response = haste::after(pause, router.oneshot(request)).await?;
             end.announce(version, &mut response);
             progress.answer(response.status());
             Ok(response)

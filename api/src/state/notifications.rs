@@ -139,6 +139,13 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
     }
     texts.extend(troubles.expiry.iter().cloned());
     texts.extend(idle_jobs(troubles));
+    if troubles.lacks_compression {
+        texts.push(
+            "Some connections to other zones are not compressed, because compression would take over 10 % of the memory \
+             budget. Give this node more memory."
+                .to_owned(),
+        );
+    }
     texts.extend(troubles.scraping.iter().map(|trouble| format!("Scraping: {trouble}.")));
     if let Some(shard) = troubles.restless {
         texts.push(format!(
@@ -229,6 +236,7 @@ mod tests {
             ),
             (true, Troubles { expiring: vec!["ops".to_owned()], ..Troubles::default() }, &["token ops expires"]),
             (true, Troubles { scraping: vec!["no room".to_owned()], ..Troubles::default() }, &["Scraping: no room."]),
+            (true, Troubles { lacks_compression: true, ..Troubles::default() }, &["are not compressed"]),
             (true, Troubles { is_restore_unconfirmed: true, ..Troubles::default() }, &["trine backup confirm"]),
             (true, Troubles { alertmanagers: vec!["a".to_owned()], ..Troubles::default() }, &["Alertmanager a has"]),
             (true, Troubles { is_open: true, ..Troubles::default() }, &["the same cluster.key"]),

@@ -34,6 +34,9 @@ pub(crate) struct BenchFlags {
 const BENCH_EXAMPLES: &str = "Examples:
   trine bench metrics --local 1 --local 3  # one node, then three
   trine bench metrics --local 1 --prometheus /usr/bin/prometheus
+  # steady traffic of 180 small requests a second, in three zones
+  trine bench metrics --local 3 --zones --rate 180 --connections 48 \\
+    --samples-per-request 100 --samples 540000 --queries 0
   trine bench scraping --prometheus /usr/bin/prometheus
   # a running cluster (add --pid to measure its CPU)
   trine bench logs --url http://n1:9090 --url http://n2:9090
@@ -79,9 +82,15 @@ pub(crate) struct BenchTarget {
     /// Data directory of the server at --url, to measure its size on disk. Repeatable.
     #[arg(long)]
     pub(crate) server_data_dir: Vec<PathBuf>,
-    /// Start and measure 1 or 3 nodes of this binary. Repeatable.
+    /// Start and measure so many nodes of this binary: 1, or 3 to 24. Repeatable.
     #[arg(long, value_name = "NODES")]
     pub(crate) local: Vec<u16>,
+    /// Spread the nodes of --local over three zones.
+    #[arg(long, requires = "local")]
+    pub(crate) zones: bool,
+    /// Live setting for the cluster of --local, such as `zones.traffic=least`. Repeatable.
+    #[arg(long, value_name = "NAME=VALUE", requires = "local", value_parser = name_and_value)]
+    pub(crate) setting: Vec<(String, String)>,
     /// Configuration key for the nodes of --local, as `section.key=value`. Repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
@@ -105,6 +114,10 @@ pub(crate) struct BenchTarget {
     /// Number of connections that share the load.
     #[arg(long, default_value_t = 8)]
     pub(crate) connections: usize,
+    /// Requests a second of all connections together, evenly spaced [default: as fast as the server answers]. A
+    /// connection waits for each answer, so use at least a fifth as many connections.
+    #[arg(long, value_name = "REQUESTS", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rate: Option<u32>,
     /// Time of the newest sample, log line or span, as Unix time in ms [default: now].
     #[arg(long)]
     pub(crate) end_ms: Option<i64>,
@@ -202,4 +215,9 @@ pub(crate) struct BenchTraces {
 pub(crate) enum Switch {
     Off,
     On,
+}
+
+fn name_and_value(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as zones.traffic=least")?;
+    Ok((name.to_owned(), value.to_owned()))
 }

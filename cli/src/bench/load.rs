@@ -72,6 +72,8 @@ pub(super) struct Load {
     pub(super) times_ms: Option<(i64, i64)>,
     /// Series, for metrics.
     pub(super) series: Option<u64>,
+    /// The steady rate of all lanes together. Without it, each lane sends back to back.
+    pub(super) requests_per_s: Option<u32>,
 }
 
 impl Load {
@@ -89,7 +91,7 @@ impl Load {
                 .map(|t| t.join().unwrap_or_else(|_| Err(Error::Bench("a generator failed".into()))))
                 .collect::<Result<Vec<_>, _>>()
         })?;
-        Ok(Self { signal, headers: signal.headers(), lanes: built, times_ms: None, series: None })
+        Ok(Self { signal, headers: signal.headers(), lanes: built, times_ms: None, series: None, requests_per_s: None })
     }
 
     fn all(&self) -> impl Iterator<Item = &Request> {

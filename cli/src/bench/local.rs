@@ -27,11 +27,22 @@ const STOP_PATIENCE: Duration = Duration::from_secs(60);
 impl Local {
     /// Starts a cluster of `nodes` under `dir`.
     pub(super) async fn trine(dir: &Path, nodes: u16, signal: Signal, set: &[String]) -> Result<(Self, Target), Error> {
+        Self::trine_in(dir, (nodes, false), signal, set).await
+    }
+
+    /// The same, perhaps in three zones.
+    pub(super) async fn trine_in(
+        dir: &Path,
+        (nodes, has_zones): (u16, bool),
+        signal: Signal,
+        set: &[String],
+    ) -> Result<(Self, Target), Error> {
         // The ports stay bound until all are known, so that they differ.
         let mut held = Vec::new();
         let mut peers = Vec::new();
         for n in 0..nodes {
             let mut set = set.to_vec();
+            set.extend(has_zones.then(|| format!("node.zone=\"zone-{}\"", n % 3 + 1)));
             for listener in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"] {
                 set.push(format!("listen.{listener}=\"\""));
             }

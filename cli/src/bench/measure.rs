@@ -7,6 +7,7 @@ use super::fresh::Fresh;
 use super::load::{Load, Signal};
 use super::process::{cpu_seconds, peak_memory_bytes, rest_shares, wait_compacted};
 use super::queries::{Asked, QueryTime, ask};
+use super::replication::Replication;
 use super::send::{Sent, send};
 use super::target::{Kind, Target};
 use crate::error::Error;
@@ -29,6 +30,8 @@ pub(super) struct Measured {
     pub(super) syncs: Option<f64>,
     /// Bytes that compactions wrote until the servers were idle, on the Trine node with the most.
     pub(super) compacted_bytes: Option<f64>,
+    /// Replication until the servers were idle, of all Trine nodes.
+    pub(super) replication: Option<Replication>,
     /// CPU of the server processes; `None` when no process was given.
     pub(super) cpu: Option<Cpu>,
     /// Peak resident memory of each process.
@@ -136,6 +139,7 @@ pub(super) async fn measure(
     let rest_before = sealed_bytes(client, target).await?;
     let syncs_before = target.trine_metric(client, SYNCS).await;
     let compacted_before = target.trine_metric(client, COMPACTED_BYTES).await;
+    let replication_before = Replication::read(client, target).await;
     let cpu_before = cpu_seconds(pids)?;
     spinner.finish_and_clear();
     let bar = progress(load, &target.name);
@@ -153,6 +157,8 @@ pub(super) async fn measure(
     let sealed_s = cpu_at_rest.unwrap_or(cpu_seconds(pids)?) - cpu_before;
     let cpu = watched.then_some(Cpu { acknowledged_s, sealed_s });
     let compacted_bytes = max_increase(&compacted_before, &target.trine_metric(client, COMPACTED_BYTES).await);
+    let replication =
+        Replication::read(client, target).await.zip(replication_before).map(|(now, before)| now.since(before));
     let rest_after = sealed_bytes(client, target).await?;
     let directory_bytes = target.directory_bytes()?;
     let peak_memory_bytes = peak_memory_bytes(pids)?;
@@ -171,6 +177,7 @@ pub(super) async fn measure(
         leader_moves: terms_before.zip(terms_after).map(|(before, after)| after.moves_since(before)),
         syncs,
         compacted_bytes,
+        replication,
         cpu,
         peak_memory_bytes,
         rest_bytes: rest_before.zip(rest_after).map(|(before, after)| after.saturating_sub(before)),

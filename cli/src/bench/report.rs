@@ -116,6 +116,20 @@ impl Report {
         let per = |v: Option<f64>, digits: usize| v.map_or("-".to_owned(), |v| format!("{v:.digits$}"));
         rows.push(row("log syncs/s, busiest node".into(), &|m| per(m.syncs.map(|syncs| syncs / m.sent.seconds), 0)));
         rows.push(row("MB written by compactions, one node".into(), &|m| per(m.compacted_bytes.map(|b| b / 1e6), 1)));
+        if self.runs.iter().any(|m| m.nodes > 1 && m.replication.is_some()) {
+            rows.push(row("applied entries per request, all nodes".into(), &|m| {
+                per(m.replication.map(|r| r.applied_entries / m.sent.requests as f64), 1)
+            }));
+            let (unit, count): (_, fn(&Measured) -> u64) = match signal {
+                Signal::Logs => ("byte of lines", |m| m.sent.raw_bytes),
+                _ => (facts.trim_end_matches('s'), |m| m.sent.facts),
+            };
+            rows.push(row(format!("bytes between nodes / zones per {unit}"), &|m| {
+                let count = count(m) as f64;
+                m.replication
+                    .map_or("-".into(), |r| format!("{:.2} / {:.2}", r.sent_bytes / count, r.zone_bytes / count))
+            }));
+        }
         rows.push(row(format!("CPU s per million {facts}, until sealed"), &|m| per(m.cpu_s_per_million(), 3)));
         if signal == Signal::Logs {
             rows.push(row("CPU s per GB of lines, until sealed".into(), &|m| per(m.cpu_s_per_gb(), 2)));
@@ -232,6 +246,7 @@ mod tests {
 
     fn measured() -> Measured {
         Measured {
+            replication: None,
             target: "trine x3".into(),
             nodes: 3,
             sent: Sent { seconds: 2.0, facts: 4_000_000, raw_bytes: 800_000_000, ..Sent::default() },

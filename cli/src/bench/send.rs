@@ -1,4 +1,5 @@
 //! The clock: sends a load over its connections and counts what was acknowledged.
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
@@ -49,7 +50,8 @@ const LEAD_MAX: usize = 24;
 
 /// Sends every lane over a connection of its own, spread over `urls`.
 pub(super) async fn send(load: &Load, (urls, sign_in): (&[String], &SignIn), bar: &ProgressBar) -> Result<Sent, Error> {
-    let pace = Pace::new(load.lanes.len());
+    let mut pace = Pace::new(load.lanes.len());
+    pace.interval = load.requests_per_s.map(|rate| Duration::from_secs(1) / rate);
     let mut clients = Vec::new();
     for (at, lane) in load.lanes.iter().enumerate() {
         let client = Http { keeps_one_connection: true, ..Http::signed_in(sign_in) }.build()?;
@@ -86,11 +88,24 @@ fn quantiles(mut latencies_us: Vec<u64>) -> Latency {
 /// How far each lane is, so that none runs ahead.
 struct Pace {
     done: tokio::sync::watch::Sender<Vec<usize>>,
+    /// The time between two requests at a steady rate. The lanes take turns.
+    interval: Option<Duration>,
+    /// The time of the first request.
+    began: OnceLock<tokio::time::Instant>,
 }
 
 impl Pace {
     fn new(lanes: usize) -> Self {
-        Self { done: tokio::sync::watch::Sender::new(vec![0; lanes]) }
+        Self { done: tokio::sync::watch::Sender::new(vec![0; lanes]), interval: None, began: OnceLock::new() }
+    }
+
+    /// Waits for the time of a request at a steady rate. A lane that is late catches up.
+    async fn turn(&self, lane: usize, request: usize) {
+        if let Some(interval) = self.interval {
+            let nth = request * self.done.borrow().len() + lane;
+            let began = *self.began.get_or_init(tokio::time::Instant::now);
+            tokio::time::sleep_until(began + interval.mul_f64(nth as f64)).await;
+        }
     }
 
     /// Ends when no lane is more than [`LEAD_MAX`] behind `request`.
@@ -122,6 +137,7 @@ impl Lane<'_> {
         let mut sent = Sent::default();
         let mut latencies_us = Vec::with_capacity(self.requests.len());
         for (at, request) in self.requests.iter().enumerate() {
+            self.pace.turn(self.at, at).await;
             self.pace.wait(at).await;
             let started = Instant::now();
             match self.deliver(request, &mut sent).await {
@@ -202,6 +218,16 @@ mod tests {
         assert_eq!(of(&[]), (0.0, 0.0, 0.0));
         assert_eq!(of(&[3_000]), (3.0, 3.0, 3.0));
         assert_eq!(of(&[5_000, 1_000, 3_000]), (3.0, 5.0, 5.0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn at_a_steady_rate_the_lanes_take_turns() {
+        let pace = Pace { interval: Some(Duration::from_millis(250)), ..Pace::new(3) };
+        let began = tokio::time::Instant::now();
+        for (lane, request, at_ms) in [(0, 0, 0), (2, 0, 500), (0, 1, 750), (1, 0, 750), (1, 2, 1750)] {
+            pace.turn(lane, request).await;
+            assert_eq!(began.elapsed().as_millis(), at_ms);
+        }
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ mod tier;
 use std::collections::BTreeMap;
 
 use trine_actors::Cluster;
-use trine_actors::cluster::Replayed;
+use trine_actors::cluster::{Layer, PeerZone, Replayed};
 use trine_actors::host::slowness::Delays;
 use trine_actors::host::watchdog::RuntimeKind;
 use trine_actors::ingest::spread::SpreadView;
@@ -37,6 +37,9 @@ const SHARES: Label = (
     "series, samples, heads, queries, block_cache, answer_cache, writes, seals, scraping, discovery, rules, \
      span_metrics, block_lists",
 );
+
+/// The zone of a peer.
+const ZONE: Label = ("zone", "same, other, unknown");
 
 /// An open operation.
 const OPERATION: &[Label] =
@@ -251,6 +254,28 @@ const METRICS: &[Metric<Snapshot>] = &[
         "Blocks from seals and compactions, by origin. A follower fetches the leader's block, and writes its own \
          if that is late or differs. Run a scrub if `refused` rises.",
         |s| BlockOrigin::ALL.map(|origin| reading([origin.as_str()], s.cluster.new_blocks(origin))).into(),
+    ),
+    // Connections to other nodes.
+    Metric::labelled(
+        Counter,
+        "trine_peer_sent_bytes_total",
+        &[ZONE],
+        "Bytes sent to other nodes, without gossip and the headers of packets. The zone is `unknown` if either node \
+         has none, and before an upgrade from 0.3.0 is finalised.",
+        |s| sent_bytes(s, Layer::Socket),
+    ),
+    Metric::labelled(
+        Counter,
+        "trine_peer_sent_plain_bytes_total",
+        &[ZONE],
+        "Bytes sent to other nodes, before compression and encryption.",
+        |s| sent_bytes(s, Layer::Plain),
+    ),
+    Metric::counter(
+        "trine_peer_broken_streams_total",
+        "Connections that were closed for an unknown preface, or for a compressed stream that was damaged or cut. \
+         A node that stops cuts its streams.",
+        |s| s.cluster.link().traffic().broken_count() as f64,
     ),
     // Compaction.
     Metric::counter("trine_store_compactions_total", "Compactions carried out on this node.", |s| s.merged.done as f64),
@@ -528,6 +553,11 @@ impl Snapshot {
         let wanted = found.iter().filter(|((kind, _), _)| is_wanted(kind));
         wanted.map(|((kind, reason), count)| reading([kind, reason], *count)).collect()
     }
+}
+
+fn sent_bytes(snapshot: &Snapshot, layer: Layer) -> Vec<Reading> {
+    let traffic = snapshot.cluster.link().traffic();
+    PeerZone::ALL.map(|zone| reading([zone.as_str()], traffic.sent_bytes(layer, zone))).into()
 }
 
 fn flag(is_so: bool) -> f64 {

@@ -13,12 +13,16 @@ fn link(keys: &[&str], own: Option<&OwnCertificate>) -> Arc<Link> {
 
 /// Sends a byte from one node to the other. Returns whether it arrived.
 async fn talk(server: &Arc<Link>, client: &Link, allows_plain: bool) -> bool {
+    talk_over(PeerPath::Unknown, server, client, allows_plain).await
+}
+
+async fn talk_over(path: PeerPath, server: &Arc<Link>, client: &Link, allows_plain: bool) -> bool {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
     let mut incoming = server.incoming(listener, move || allows_plain);
     let send = async {
         let stream = TcpStream::connect(at).await?;
-        let mut wire = client.connect(stream).await?;
+        let mut wire = client.connect(stream, true, path).await?;
         wire.write_all(b"x").await?;
         wire.flush().await?;
         let mut answer = [0];
@@ -100,4 +104,43 @@ async fn a_cluster_without_a_key_gets_one_in_steps() {
     let (plain, keyed) = (Arc::new(Link::default()), link(&["new"], None));
     assert!(talk(&plain, &accepting, false).await && talk(&accepting, &plain, true).await);
     assert!(talk(&accepting, &keyed, true).await && talk(&keyed, &accepting, true).await);
+}
+
+#[tokio::test]
+async fn both_ends_count_their_bytes_for_the_zone_of_the_path() {
+    for path in [PeerPath::Unknown, PeerPath::SameZone, PeerPath::OtherZone, PeerPath::Compressed] {
+        for [server, client] in [[(); 2].map(|()| link(&["key"], None)), Default::default()] {
+            client.limit_compression(u64::MAX);
+            assert!(talk_over(path, &server, &client, false).await, "{path:?}");
+            for traffic in [server.traffic(), client.traffic()] {
+                let plain = PeerZone::ALL.map(|zone| traffic.sent_bytes(Layer::Plain, zone));
+                assert_eq!(plain, PeerZone::ALL.map(|zone| u64::from(zone == path.zone())), "{path:?}");
+                assert!(traffic.sent_bytes(Layer::Socket, path.zone()) >= 1);
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn connections_beyond_the_memory_for_compression_are_plain() {
+    let client = Link::default();
+    client.limit_compression(4_000_000);
+    let (mut wires, mut prefaces) = (Vec::new(), Vec::new());
+    for _ in 0..3 {
+        let (near, mut far) = tokio::io::duplex(100);
+        wires.push(client.connect(near, false, PeerPath::Compressed).await.unwrap());
+        prefaces.push(far.read_u64().await.unwrap().to_be_bytes());
+    }
+    assert_eq!((prefaces, client.uncompressed_count()), (vec![*b"TRINEZ1\n", *b"TRINEZ1\n", *b"TRINEO1\n"], 1));
+    wires.clear();
+    assert_eq!((client.room.bytes(), client.uncompressed_count()), (0, 0));
+}
+
+#[tokio::test]
+async fn an_unknown_preface_closes_the_connection_and_is_counted() {
+    let (server, listener) = (Arc::<Link>::default(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let _incoming = server.incoming(listener, || true);
+    stream.write_all(b"TRINEZ2\n").await.unwrap();
+    assert_eq!((stream.read(&mut [0]).await.unwrap(), server.traffic().broken_count()), (0, 1));
 }

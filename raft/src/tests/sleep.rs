@@ -12,7 +12,7 @@ use crate::connections::{Connections, Lane};
 use crate::testing::{TestNode, Warehouse, cluster, introduce, leader_among, open_everywhere, replica, soon};
 use crate::trunk::{Client, Trunk, WINDOW_BYTES};
 use crate::wire::{VERSION, proto};
-use crate::{Group, GroupId, NodeId};
+use crate::{Group, GroupId, Layer, NodeId, PeerPath, PeerZone};
 
 const GROUP: GroupId = GroupId(1);
 
@@ -45,6 +45,49 @@ async fn a_sleeping_leader_takes_proposals_in_order_and_changes_and_hands_over()
     leader_among(&nodes, GROUP, |nth| nth != old).await;
     let (_, group) = asleep(&nodes).await;
     soon(group.change_voters(BTreeSet::from([group.replica()]))).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_sleeps_beside_a_dead_node_and_wakes_for_its_return() {
+    let mut nodes = cluster(3).await;
+    let dead = (open_everywhere(&mut nodes, GROUP).await + 1) % 3;
+    nodes.swap(dead, 2);
+    nodes[2].stop().await;
+    let items = [&b"before"[..], b"in sleep"].map(Bytes::from_static);
+    for item in &items {
+        let (_, group) = asleep(&nodes[..2]).await;
+        assert!(group.leads());
+        soon(group.propose(item.clone()).unwrap()).await.unwrap();
+    }
+    asleep(&nodes[..2]).await;
+    nodes[2].start().await;
+    introduce(&nodes);
+    nodes[2].open(GROUP).await;
+    assert_eq!(nodes[2].machine(GROUP).holds(2).await, items);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_of_the_path_under_writes_fail_none_and_cause_no_election() {
+    let mut nodes = cluster(3).await;
+    let leads = open_everywhere(&mut nodes, GROUP).await;
+    let group = nodes[leads].group(GROUP);
+    let term = group.term();
+    for path in [PeerPath::Compressed, PeerPath::OtherZone].repeat(10) {
+        let propose = |_| group.propose(vec![7; 10_000].into()).unwrap();
+        let mut sent: Vec<_> = (0..5).map(propose).collect();
+        for node in &nodes {
+            node.peers.link().limit_compression(u64::MAX);
+            node.peers.set_paths(nodes.iter().map(|peer| (peer.id, path)).collect());
+        }
+        sent.extend((0..5).map(propose));
+        assert!(soon(join_all(sent)).await.iter().all(Result::is_ok));
+    }
+    for node in &nodes {
+        node.machine(GROUP).holds(200).await;
+        assert_eq!(node.group(GROUP).term(), term);
+    }
+    let sent = |layer| nodes[leads].peers.link().traffic().sent_bytes(layer, PeerZone::Other);
+    assert!(sent(Layer::Socket) < sent(Layer::Plain) * 9 / 10);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,7 +169,7 @@ async fn a_refused_append_leaves_the_trunk_open_and_a_wrong_node_closes_it() {
     open_everywhere(&mut nodes, GROUP).await;
     let open = |node| {
         let header = proto::AppendBatch { version: VERSION, cluster: "test".to_owned(), node, appends: Vec::new() };
-        Trunk::open(client(&nodes[0]), header)
+        Trunk::open(client(&nodes[0]), header, None)
     };
     let send = |trunk: &Trunk, group| {
         let vote = Some(proto::Vote { term: 0, leader: 7, committed: true });

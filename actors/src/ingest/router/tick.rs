@@ -10,15 +10,15 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::transport::Channel;
 
 use super::ANSWER_PATIENCE;
+use super::window::next_multiple;
 use crate::error::PeerError;
-use crate::host::clock::unix_ns;
 use crate::rpc::proto::node_client::NodeClient;
 use crate::rpc::proto::{SubmitManyRequest, SubmitReply, SubmitRequest};
 
 /// Interval of the tick. It follows the wall clock, so the parts of all nodes reach a leader together.
 const TICK: Duration = Duration::from_millis(4);
-/// A larger write pays for its own entries, and never waits.
-const SMALL_BYTES: usize = 64 << 10;
+/// A larger write pays for its own messages, and leaves at once.
+pub(super) const SMALL_BYTES: usize = 64 << 10;
 /// A message to one node leaves before the tick once it is this long.
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -72,8 +72,7 @@ impl Tick {
 
     fn next(&self) -> Instant {
         let (now, mut waiting) = (Instant::now(), self.waiting());
-        let passed = || Duration::from_nanos(unix_ns().unsigned_abs() % TICK.as_nanos() as u64);
-        let due = waiting.due.filter(|due| *due > now).unwrap_or_else(|| now + TICK - passed());
+        let due = waiting.due.filter(|due| *due > now).unwrap_or_else(|| next_multiple(now, TICK));
         *waiting.due.insert(due)
     }
 

@@ -301,6 +301,7 @@ fn the_commands_of_level_3_keep_their_bytes() {
 #[test]
 fn strict_tenants_and_tokens_keep_their_bytes_and_need_level_4() {
     assert_eq!(encode(&Setting::QueryStrict)[1..], [100]);
+    assert_eq!(encode(&Setting::COSTS)[1..], [101, 102]);
     assert_eq!([Setting::RetentionKept, Setting::QueryStrict].map(Setting::level), [Level::THIRD, Level::FOURTH]);
     let token = TokenRecord { name: "k".into(), scopes: 65, tenants: Vec::new(), ends_ms: 0, values: Vec::new() };
     assert_eq!((hex(&encode(&token)[1..]).as_str(), token.level()), ("016b41000000", Level::FOURTH));

@@ -177,6 +177,10 @@ pub enum Setting {
     RetentionKept,
     /// Whether queries fail instead of giving a partial answer. It is one of [`Setting::LIMITS`]. Level 4 begins here.
     QueryStrict,
+    /// Max time for which a write waits for others, in ms. This and the next are [`Setting::COSTS`].
+    WriteMaxWait,
+    /// Traffic between zones: 0 plain, 1 compressed, 2 least.
+    ZonesTraffic,
 }
 
 /// Values that a setting takes.
@@ -224,7 +228,7 @@ fn parse_hours(text: &str) -> Option<u64> {
 /// Refusal of a setting or its value, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    #[error("there is no setting {name:?}{} The settings are {}, retention.kept, those below metrics_generator, remote_write and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
+    #[error("there is no setting {name:?}{} The settings are {}, retention.kept, write.max_wait, zones.traffic, those below metrics_generator, remote_write and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
     Unknown { name: String },
     #[error("name at least one setting, such as retention.logs=14d")]
     Nothing,
@@ -286,6 +290,9 @@ impl Setting {
         Self::RetentionKept,
     ];
 
+    /// A table has these only after a change.
+    pub const COSTS: [Self; 2] = [Self::WriteMaxWait, Self::ZonesTraffic];
+
     /// The lowest level at which every node can read a change of the setting.
     pub fn level(self) -> Level {
         match self {
@@ -302,7 +309,8 @@ impl Setting {
 
     /// The settings of all groups.
     pub fn every() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).chain(Self::TIER).chain(Self::FEATURES)
+        let first = Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR);
+        first.chain(Self::TIER).chain(Self::FEATURES).chain(Self::COSTS)
     }
 
     /// Name, form, and value of a new cluster whose nodes say nothing about the setting.
@@ -338,6 +346,8 @@ impl Setting {
             Self::QueryAcrossSignals => ("query.across_signals", SWITCH, 1),
             Self::McpEnabled => ("mcp.enabled", SWITCH, 1),
             Self::QueryStrict => ("query.strict", SWITCH, 0),
+            Self::WriteMaxWait => ("write.max_wait", Form::Time(0, 1_000), 50),
+            Self::ZonesTraffic => ("zones.traffic", Form::Word(&["plain", "compressed", "least"]), 1),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
@@ -402,6 +412,9 @@ impl Setting {
     fn expected(self) -> String {
         match self.row().1 {
             Form::Age => "a duration from 1s to 36500d, such as 14d or 36h, nor `forever`".to_owned(),
+            Form::Time(0, ms_max @ ..HOUR_MS) => {
+                format!("a duration of up to {}, such as {}", self.text(ms_max), self.text(self.row().2))
+            }
             Form::Time(0, ms_max) => format!("a duration of up to {}, such as 1h", self.text(ms_max)),
             Form::Time(ms_min, ms_max) => {
                 let [min, max, example] = [ms_min, ms_max, HOUR_MS.clamp(ms_min, ms_max)].map(|ms| self.text(ms));

@@ -129,6 +129,15 @@ impl Setting {
                 "AI assistants can then read all three signals through one path. Turn it off behind a proxy that \
                  grants access by path. An upgrade from 0.2.0 leaves it `false`.",
             ),
+            Self::WriteMaxWait => (
+                "Max time for which a write waits, so that it shares its replication with others",
+                "Only steady traffic waits. A longer wait saves CPU, and `0s` turns it off. It needs feature level 4.",
+            ),
+            Self::ZonesTraffic => (
+                "Traffic between nodes in different zones",
+                "`compressed` compresses the connections that carry data. With `least`, followers also write their own \
+                 blocks instead of fetching them, which takes more CPU. It needs feature level 4.",
+            ),
             Self::QueryStrict => (
                 "Fail a query instead of giving a partial answer",
                 "With `true`, a query fails unless every shard answers. Otherwise the answer has a warning.",

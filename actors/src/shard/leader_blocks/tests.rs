@@ -43,6 +43,7 @@ impl BlockSource for Stuck {
 
 pub(crate) fn follower(dir: &std::path::Path, leader: Arc<Stuck>) -> Arc<LeaderBlocks> {
     Arc::new(LeaderBlocks {
+        meta: watch::channel(Arc::default()).1,
         shard: 0,
         dir: dir.to_owned(),
         node: NodeId(2),

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 pub(crate) struct Activity {
     opened: Instant,
     busy: AtomicUsize,
-    /// The end of the last work, counted from `opened`.
-    worked_ms: AtomicU64,
+    /// The end of the last work, counted from `opened`. It is 0 before the first.
+    worked_us: AtomicU64,
     is_broken: AtomicBool,
     /// The task of the connection.
     task: AtomicWaker,
@@ -27,7 +27,7 @@ impl Activity {
         Self {
             opened: Instant::now(),
             busy: AtomicUsize::new(0),
-            worked_ms: AtomicU64::new(0),
+            worked_us: AtomicU64::new(0),
             is_broken: AtomicBool::new(false),
             task: AtomicWaker::new(),
         }
@@ -43,7 +43,13 @@ impl Activity {
         if self.busy.load(Ordering::Acquire) > 0 {
             return Duration::ZERO;
         }
-        self.opened.elapsed().saturating_sub(Duration::from_millis(self.worked_ms.load(Ordering::Relaxed)))
+        self.pause().unwrap_or_else(|| self.opened.elapsed())
+    }
+
+    /// Time since any work has ended, even if other work goes on.
+    pub(crate) fn pause(&self) -> Option<Duration> {
+        let worked_us = self.worked_us.load(Ordering::Relaxed);
+        (worked_us > 0).then(|| self.opened.elapsed().saturating_sub(Duration::from_micros(worked_us)))
     }
 
     /// Tells the task of the connection to end it with a reset.
@@ -68,7 +74,7 @@ impl Activity {
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        self.0.worked_ms.store(self.0.opened.elapsed().as_millis() as u64, Ordering::Relaxed);
+        self.0.worked_us.store(self.0.opened.elapsed().as_micros() as u64, Ordering::Relaxed);
         self.0.busy.fetch_sub(1, Ordering::Release);
     }
 }

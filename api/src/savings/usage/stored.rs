@@ -77,7 +77,7 @@ pub(super) async fn append(api: &Api, tenant: &str, kind: &str, lines: &[Vec<u8>
             time_ns += 1;
         }
         let part = ShardPart { shard: api.shard_of(slot), slot, part: builder.finish().into(), demoted: false };
-        api.ingest().write(vec![part]).await?;
+        api.ingest().write(vec![part], false).await?;
     }
     Ok(first_ns..time_ns)
 }

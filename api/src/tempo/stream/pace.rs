@@ -36,14 +36,13 @@ impl<T: Update> Pending<T> {
     }
 
     /// Sends updates when they are due, until the client has left.
-    async fn forward(&self, out: &mpsc::Sender<Result<Charged<T>, ApiError>>) {
+    async fn forward(&self, out: &mpsc::Sender<Result<Charged<T>, ApiError>>, is_first: &mut bool) {
         let mut changes = self.0.subscribe();
         let mut due = Instant::now() + INTERVAL;
-        let mut is_first = true;
         loop {
             let has_first_results = |pending: &Option<Charged<T>>| pending.as_ref().is_some_and(|p| p.0.has_results());
             tokio::select! {
-                _ = changes.wait_for(has_first_results), if is_first => {}
+                _ = changes.wait_for(has_first_results), if *is_first => {}
                 () = sleep_until(due) => {}
             }
             drop(changes.wait_for(Option::is_some).await);
@@ -51,7 +50,7 @@ impl<T: Update> Pending<T> {
             if let Some(update) = self.0.send_replace(None) {
                 place.send(Ok(update));
             }
-            is_first = false;
+            *is_first = false;
             due = Instant::now() + INTERVAL;
         }
     }
@@ -69,15 +68,19 @@ where
     let query = query(Pending(Arc::clone(&pending.0)));
     let (out, mut updates) = mpsc::channel(1);
     let task = tokio::spawn(async move {
+        let mut is_first = true;
         let answer = tokio::select! {
             biased;
             () = out.closed() => return,
-            () = pending.forward(&out) => return,
+            () = pending.forward(&out, &mut is_first) => return,
             answer = query => answer,
         };
-        drop(pending);
-        // The client may have left.
-        drop(out.send(answer).await);
+        // A quick query ends before its first update has had a turn. Its messages must not depend on that race.
+        let first = pending.0.send_replace(None).filter(|update| is_first && answer.is_ok() && update.0.has_results());
+        for message in first.map(Ok).into_iter().chain([answer]) {
+            // The client may have left.
+            drop(out.send(message).await);
+        }
     });
     let split = |update: Result<Charged<T>, ApiError>| match update {
         Ok((update, held)) => {
@@ -133,6 +136,15 @@ mod tests {
     async fn first_results_go_at_once_and_later_ones_wait() {
         assert_eq!(messages(1).await, [(40, 1, 0), (540, 12, 6), (800, 32, 16)]);
         assert_eq!(messages(0).await, [(500, 0, 6), (800, 32, 16)]);
+    }
+
+    #[tokio::test]
+    async fn a_query_that_never_waits_sends_its_first_results_too() {
+        let messages = paced(|pending| async move {
+            pending.add(0.5, found(1));
+            Ok(found(2))
+        });
+        assert_eq!(messages.map(|message| message.unwrap().traces.len()).collect::<Vec<_>>().await, [1, 2]);
     }
 
     #[tokio::test]

@@ -14,8 +14,8 @@ use tokio::sync::{SetOnce, mpsc};
 use trine_actors::host::virtual_host::CLOCK_ERROR_MS;
 use trine_actors::{ClusterConfig, VirtualHost};
 use trine_chaos_tests::nemesis::checker::Broken;
+use trine_raft::Bugs;
 use trine_raft::virtual_time::Pipes;
-use trine_raft::{Bugs, Wire};
 use trine_store::wal::sim::{Stepper, open_dir};
 use trine_store::wal::{OnFatal, RecoveryReport, Wal, WalConfig};
 
@@ -119,7 +119,7 @@ fn record_panics() {
 }
 
 impl VirtualHost for Machine {
-    fn listen(&self, address: SocketAddr) -> mpsc::Receiver<io::Result<Wire>> {
+    fn listen(&self, address: SocketAddr) -> mpsc::Receiver<tokio::io::DuplexStream> {
         self.network.listen(address)
     }
 

@@ -15,7 +15,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, 
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-use trine_raft::Wire;
 
 /// Time after which a connection sends lost bytes again, as TCP does.
 const RETRANSMIT: Duration = Duration::from_millis(200);
@@ -55,7 +54,7 @@ struct State {
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     /// Further delay of each packet to or from a node.
     distances_ms: BTreeMap<IpAddr, u64>,
-    listeners: BTreeMap<SocketAddr, mpsc::Sender<io::Result<Wire>>>,
+    listeners: BTreeMap<SocketAddr, mpsc::Sender<DuplexStream>>,
     sockets: BTreeMap<SocketAddr, mpsc::Sender<RecvOutcome>>,
 }
 
@@ -103,7 +102,7 @@ impl Network {
         self.set_quality(Quality::GOOD);
     }
 
-    pub(super) fn listen(&self, address: SocketAddr) -> mpsc::Receiver<io::Result<Wire>> {
+    pub(super) fn listen(&self, address: SocketAddr) -> mpsc::Receiver<DuplexStream> {
         let (sender, incoming) = mpsc::channel(BACKLOG);
         self.state().listeners.insert(address, sender);
         incoming
@@ -122,7 +121,7 @@ impl Network {
         let listener = self.state().listeners.get(&to).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
         let (client, near) = duplex(BUFFER_BYTES);
         let (server, far) = duplex(BUFFER_BYTES);
-        listener.send(Ok(Wire::Pipe(server))).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+        listener.send(server).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
         let (near, far) = (split(near), split(far));
         let there = self.clone().carry((from, near.0), (to.ip(), far.1));
         let back = self.clone().carry((to.ip(), far.0), (from, near.1));

@@ -34,7 +34,8 @@ impl SettingsAdmin for ClusterBackend {
             tier.chain(Setting::GENERATOR).map(|setting| (setting.name().to_owned(), rows.text(None, setting)));
         let meta = self.cluster.meta();
         // A script that writes the listed values back must not meet a setting that the cluster still refuses.
-        let features = Setting::FEATURES.into_iter().filter(|_| meta.level >= Level::THIRD);
+        let features =
+            Setting::FEATURES.into_iter().chain(Setting::COSTS).filter(|setting| setting.level() <= meta.level);
         let features = features.map(|setting| (setting.name().to_owned(), setting.text(meta.setting(setting))));
         Ok(AdminSettings {
             cluster: defaults.chain(features).chain(texts(&rows.cluster)).collect(),
