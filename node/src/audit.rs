@@ -70,7 +70,7 @@ async fn store(backend: &Backend, node: &str, mut queue: Queue) {
         let mut tries = 0;
         while let Some(part) = part(&*backend.ingest, node, &batch) {
             // Repeating a part stores nothing twice.
-            let Err(error) = backend.ingest.write(vec![part]).await else { break };
+            let Err(error) = backend.ingest.write(vec![part], false).await else { break };
             tries += 1;
             if tries == TRIES {
                 warn!(%error, records = batch.len(), "records of the audit trail are lost");

@@ -17,6 +17,8 @@ const INTERVAL: Duration = Duration::from_millis(20);
 /// Entries that follow each other within this time are dense. A commit then waits as long for the next entries to carry it.
 /// It covers two windows of writes (ADR 0072).
 const DENSE_WITHIN: Duration = Duration::from_millis(120);
+/// Min time between two new commit positions while entries are dense. A reader ends the wait.
+const DENSE_INTERVAL: Duration = Duration::from_millis(250);
 /// Entries of this length together are worth an apply.
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -98,7 +100,9 @@ impl Pace {
 
     fn tell(&mut self, request: Request) -> Request {
         if request.leader_commit > self.told {
-            (self.told, self.due) = (request.leader_commit, Instant::now() + INTERVAL);
+            let now = Instant::now();
+            let interval = if now < self.next_expected { DENSE_INTERVAL } else { INTERVAL };
+            (self.told, self.due) = (request.leader_commit, now + interval);
             self.bytes = request.entries.iter().map(length).sum();
         }
         self.held = None;
@@ -167,7 +171,7 @@ mod tests {
         write(6, BATCH_BYTES);
         assert_eq!(ready(&mut output), [(1, 5), (0, 6)], "a large entry");
 
-        tokio::time::advance(DENSE_WITHIN).await;
+        tokio::time::advance(DENSE_INTERVAL).await;
         write(7, 10);
         assert_eq!(ready(&mut output), [(1, 6), (0, 7)], "a lone write");
 
@@ -177,13 +181,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn under_steady_writes_each_commit_travels_with_the_next_entry() {
+    async fn under_steady_writes_commits_travel_with_every_fifth_entry() {
         let (input, requests) = mpsc::unbounded();
         let mut output = Box::pin(paced(requests, Arc::default()));
-        for index in 1..10 {
+        for (index, committed) in (1..).zip([0, 1, 2, 2, 2, 2, 2, 7, 7]) {
             input.unbounded_send(request(index - 1, Some(10))).unwrap();
-            let sent = ready(&mut output);
-            assert_eq!(sent, [(1, index - 1)]);
+            assert_eq!(ready(&mut output), [(1, committed)]);
             tokio::time::advance(Duration::from_millis(25)).await;
             input.unbounded_send(request(index, None)).unwrap();
             assert_eq!(ready(&mut output).len(), usize::from(index == 1), "only the first write may be a lone one");

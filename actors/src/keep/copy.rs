@@ -133,6 +133,7 @@ impl Copier {
         let mut replies = self.scatter.in_background().local(keep_fragment(ask), tenant.clone(), asked, limits);
         while let Some(reply) = replies.next().await {
             match reply? {
+                Reply::Votes(_) => {}
                 Reply::Frame(frame) => job.take(frame).await?,
                 Reply::Done { incomplete, .. } => job.tolerate(incomplete)?,
                 Reply::Damage { reason, .. } => return Err(passing(reason)),

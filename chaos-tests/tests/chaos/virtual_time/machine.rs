@@ -119,7 +119,7 @@ fn record_panics() {
 }
 
 impl VirtualHost for Machine {
-    fn listen(&self, address: SocketAddr) -> mpsc::Receiver<tokio::io::DuplexStream> {
+    fn listen(&self, address: SocketAddr) -> mpsc::Receiver<DuplexStream> {
         self.network.listen(address)
     }
 

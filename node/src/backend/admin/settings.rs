@@ -14,7 +14,6 @@ use trine_api::credentials::SCOPES;
 use trine_protocol::admin::{
     AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest,
 };
-use trine_store::level::Level;
 use trine_store::model::Signal;
 
 use super::limits::own_bound;
