@@ -70,6 +70,12 @@ impl Options {
         Self { is_as_shipped: true, ..Self::nodes(nodes) }
     }
 
+    /// Gives each of up to seven nodes a zone of its own. That compresses their connections, and restricts no placement.
+    pub fn in_own_zones(mut self) -> Self {
+        self.surroundings.zones = &["a", "b", "c", "d", "e", "f", "g"];
+        self
+    }
+
     pub fn with(mut self, arguments: &[&str]) -> Self {
         self.arguments.extend(arguments.iter().map(ToString::to_string));
         self

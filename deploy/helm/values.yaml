@@ -129,6 +129,9 @@ service:
   # `appProtocol` of the ports, by their key in config.listen, such as {http: https}. "" removes it. By default, the port
   # between nodes has `tcp`. With a certificate, the other TCP ports have `tls`, or `tcp` with tls.allowPlain.
   appProtocols: {}
+  # Keeps the requests of clients in their zone, for this Service and its aliases: PreferSameZone from Kubernetes 1.34 on,
+  # and PreferClose before. Set it only if the clients are spread evenly, because each zone's pods get all of its requests.
+  trafficDistribution: ""
 
 # Leads to the web interface and all HTTP APIs.
 ingress:

@@ -54,6 +54,7 @@ LATER = {
     "jobs",
     "defaultIds",
     "kubernetesEvents",
+    "service.trafficDistribution",
 }
 # Many charts ask users to remove this value when they set minAvailable.
 OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
@@ -70,6 +71,7 @@ FORMS: dict[str, Object] = {
     "settings": {"type": "object", "additionalProperties": SCALAR},
     "access.mode": one_of("", "off", "observe", "required"),
     "service.type": one_of("ClusterIP", "NodePort", "LoadBalancer"),
+    "service.trafficDistribution": one_of("", "PreferClose", "PreferSameZone", "PreferSameNode"),
     "ingress.hosts": items({"type": "string"}),
     "ingress.pathType": one_of("Prefix", "Exact", "ImplementationSpecific"),
     "serviceMonitor.interval": text(f"|{DURATION}"),

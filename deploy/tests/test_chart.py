@@ -274,8 +274,16 @@ class Chart(unittest.TestCase):
 
     def test_aliases_lead_to_the_nodes(self) -> None:
         main, loki, gateway = (named(rendered("all"), "Service", name)["spec"] for name in ["store", "loki", "mimir-nginx"])
-        self.assertEqual(loki, {"selector": main["selector"], "ports": main["ports"]})
+        self.assertEqual(loki, {key: main[key] for key in ["selector", "ports", "trafficDistribution"]})
         self.assertEqual([(port["port"], port["targetPort"]) for port in gateway["ports"]], [(80, "mimir")])
+
+    def test_only_the_services_for_any_pod_prefer_a_zone(self) -> None:
+        def preferences(name: str) -> dict[str, str]:
+            specs = {o["metadata"]["name"]: o["spec"] for o in rendered(name) if o["kind"] == "Service"}
+            return {service: spec["trafficDistribution"] for service, spec in specs.items() if "trafficDistribution" in spec}
+
+        self.assertEqual(preferences("default"), {})
+        self.assertEqual(preferences("all"), dict.fromkeys(["store", "loki", "mimir-nginx"], "PreferClose"))
 
     def test_two_releases_share_no_name_and_no_pod(self) -> None:
         names = [
@@ -385,6 +393,7 @@ class Chart(unittest.TestCase):
             ({"service": {"aliases": ["trine"]}}, ["service.aliases", "Remove the alias"]),
             ({"service": {"aliases": [{"name": "a", "port": 80, "listener": "rpc"}]}}, ["service.aliases", "loki, mimir"]),
             ({"service": {"appProtocols": {"grpc-node": "tcp"}}}, ["appProtocols", "grpc-node", "not allowed"]),
+            ({"service": {"trafficDistribution": "PreferZone"}}, ["trafficDistribution", "PreferSameZone"]),
             ({"agent": {"outboxSize": "1Gi"}}, ["outboxSize", "[KMGT]i?B"]),
         ]
         for values, parts in cases:

@@ -6,7 +6,7 @@
 //! | need | use |
 //! |---|---|
 //! | ready nodes | [`Cluster::one`] or [`Cluster::three`]. Both give the same API, with `url` and `http` of the first node |
-//! | another binary, a wrapper, variables, data on disk, 127.0.0.1 | [`Cluster::builder`] |
+//! | another binary, a wrapper, variables, zones, data on disk, 127.0.0.1 | [`Cluster::builder`] |
 //! | no moving leaders or replicas during the test | [`Cluster::settle`] |
 //! | a second cluster in one test | start it as the first, the larger one first: a thread's clusters share its [`Turn`] |
 //! | a node by hand | [`NodeCommand`], after [`Turn::take`] or [`Turn::take_blocking`] |

@@ -81,7 +81,7 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
     let mut surroundings = Surroundings { realm: plan.realm, ..Surroundings::default() };
     surroundings.environment = plan.environment.clone();
     plan.faults.iter().for_each(|fault| fault.needs(&mut surroundings));
-    let options = Options { surroundings, ..Options::as_shipped(plan.nodes).with(ARGUMENTS) };
+    let options = Options { surroundings, ..Options::as_shipped(plan.nodes).with(ARGUMENTS) }.in_own_zones();
     let cluster = Cluster::start(options).await?;
     let https = cluster.https(&(0..plan.nodes).collect::<Vec<_>>());
     let stage = Stage::new(cluster);

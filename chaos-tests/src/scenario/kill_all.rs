@@ -20,7 +20,7 @@ const REQUESTS: u64 = 15;
 /// double anything (P3).
 pub async fn kill_all(settings: Settings) -> Result<Report> {
     let mut report = Report::new("kill_all", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::nodes(3).in_own_zones()).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("kill-all")));
     let mut rng = settings.rng();
     let all = [0, 1, 2];

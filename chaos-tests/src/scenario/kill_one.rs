@@ -21,7 +21,7 @@ const REQUESTS: u64 = 20;
 /// P1, P2, P3 with one node killed at a time. The first to go leads most shards; then each in turn.
 pub async fn kill_one(settings: Settings) -> Result<Report> {
     let mut report = Report::new("kill_one", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::nodes(3).in_own_zones()).await?;
     cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("kill-one")));
     let mut order = cluster.by_leaders().await?;

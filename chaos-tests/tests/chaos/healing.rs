@@ -12,3 +12,4 @@ mod settings;
 mod sleep;
 mod slow;
 mod state;
+mod windows;

@@ -75,6 +75,12 @@ mod bugs {
         is_caught("read-without-majority", &[Fault::IsolateLeader], is_loss);
     }
 
+    /// The clients' queries for lines go to the leaders, so their node counts the votes.
+    #[test]
+    fn a_read_that_counts_no_votes_is_caught() {
+        is_caught("read-without-votes", &[Fault::IsolateLeader], is_loss);
+    }
+
     #[test]
     fn a_follower_that_reads_without_waiting_is_caught() {
         is_caught("read-without-waiting", &[Fault::BadNetwork], is_loss);

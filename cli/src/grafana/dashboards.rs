@@ -63,6 +63,8 @@ const CLUSTER: &[Panel] = &[
     panel("Leaders", BY_NODE, "short", "trine_raft_leaders"),
     panel("New raft terms", BY_NODE, "cps", "rate(trine_raft_terms_total[$__rate_interval])"),
     panel("Waiting compactions", BY_NODE, "short", "trine_store_compactions_pending"),
+    panel("Traffic between zones, a day", Look::Curves("all nodes"), "decbytes",
+        "sum(rate(trine_peer_sent_bytes_total{zone=\"other\"}[$__rate_interval])) * 86400"),
 ];
 
 #[rustfmt::skip]

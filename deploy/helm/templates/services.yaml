@@ -10,6 +10,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector:
     {{- include "trine.selector" . | nindent 4 }}
   ports:
@@ -57,6 +60,9 @@ kind: Service
 metadata:
   {{- set (include "trine.metadata" (list $ "") | fromYaml) "name" $alias | toYaml | nindent 2 }}
 spec:
+  {{- with $.Values.service.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector:
     {{- include "trine.selector" $ | nindent 4 }}
   ports:

@@ -20,6 +20,7 @@ service:
   annotations: {a: "1"}
   labels: {g: h}
   appProtocols: {loki: https}
+  trafficDistribution: PreferClose
   aliases: [loki, {name: mimir-nginx, port: 80, listener: mimir}]
 ingress:
   enabled: true

@@ -14,3 +14,4 @@ import './subject';
 import './text';
 import './trace';
 import './treemap';
+import './zones';

@@ -47,6 +47,14 @@ impl ClusterBuilder {
         self.each(|command| command.settings(settings))
     }
 
+    /// Gives each node a zone of its own.
+    pub fn in_own_zones(self) -> Self {
+        self.each(|command| {
+            let zone = format!("node.zone=\"zone-of-{}\"", command.name);
+            command.settings(&[zone.as_str()])
+        })
+    }
+
     /// Adds a variable for all nodes.
     pub fn env(self, name: &str, value: impl Into<OsString>) -> Self {
         let value = value.into();

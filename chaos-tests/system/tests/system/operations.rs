@@ -8,3 +8,4 @@ mod panics;
 mod recovery;
 mod settings;
 mod stops;
+mod zones;

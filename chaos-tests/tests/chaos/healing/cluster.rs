@@ -19,6 +19,8 @@ use crate::virtual_time::{Network, Process, configs, query_context};
 
 pub(crate) const TIME_MS: i64 = 1_700_000_000_000;
 const SHARDS: u32 = 2;
+/// Replicas of a shard once there are as many nodes.
+const COPIES: usize = 3;
 /// Virtual time in which a condition must come true.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -91,8 +93,11 @@ impl Nodes {
         }
         let nodes = Self { nodes, configs, network, _dir: dir };
         let is_whole = |node: &Cluster| {
-            let whole_count = node.own_status().replicas.iter().filter(|r| r.voters.len() == count).count();
-            node.ready().is_ok() && whole_count == shards as usize + 1
+            let replicas = node.own_status().replicas;
+            let whole_count = replicas.iter().filter(|r| r.voters.len() >= count.min(COPIES)).count();
+            // Each one of more nodes has only some of the shards.
+            let expected_count = if count > COPIES { replicas.len() } else { shards as usize + 1 };
+            node.ready().is_ok() && whole_count == expected_count
         };
         trine_test_kit::until("every node has all its replicas", PATIENCE, || async {
             let lacking = nodes.nodes.iter().find(|node| !is_whole(node));

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::{Instant, sleep};
 use trine_actors::cluster::{Wish, WishOptions};
 use trine_actors::host::level::announced;
 use trine_actors::meta::META_SHARD;
@@ -18,6 +19,9 @@ const SERIES: usize = 20;
 /// Steps of a small query, and of a large one.
 const SMALL: i64 = 1;
 const LARGE: i64 = 60_000;
+/// Nodes and shards of a cluster in which a node has only some of the shards.
+const MANY_NODES: usize = 5;
+const MANY_SHARDS: usize = 3;
 
 /// Three nodes with some series. Also returns the node that leads neither shard.
 async fn start(version: &str) -> (Nodes, usize) {
@@ -47,6 +51,81 @@ async fn count(scatter: &Arc<dyn Scatter>, node: usize, steps: i64) -> (usize, u
 
 fn confirmations(nodes: &Nodes) -> u64 {
     nodes.nodes.iter().map(|node| node.confirmations_sent()).sum()
+}
+
+/// Starts many nodes with some series. Each node has learnt the leaders from one query.
+async fn start_many() -> Nodes {
+    let nodes = Nodes::start_changed(MANY_NODES, MANY_SHARDS as u32, &|_| {}, None).await;
+    nodes.wait_even_leaders().await;
+    for n in 0..SERIES {
+        nodes.write_one("up", n).await;
+    }
+    // The groups fall asleep, so no recent append vouches for a leader.
+    sleep(Duration::from_secs(5)).await;
+    for (node, process) in nodes.nodes.iter().enumerate() {
+        assert_eq!(count(&process.scatter(), node, LARGE).await.0, SERIES);
+    }
+    nodes
+}
+
+/// Number of shards of which a node has a replica.
+fn held(nodes: &Nodes, node: usize) -> usize {
+    nodes.nodes[node].own_status().replicas.iter().filter(|r| r.shard != META_SHARD).count()
+}
+
+#[test]
+fn a_lone_query_on_many_nodes_calls_each_node_at_most_once_and_sees_the_last_write() {
+    virtual_time::run(async {
+        let nodes = start_many().await;
+        let calls = || nodes.nodes.iter().map(|node| node.fragments_sent()).sum::<u64>();
+        let mut written = SERIES;
+        // A node with all shards would answer a small query alone.
+        for node in (0..MANY_NODES).filter(|node| held(&nodes, *node) < MANY_SHARDS) {
+            let scatter = nodes.nodes[node].scatter();
+            for steps in [SMALL, LARGE] {
+                nodes.write_one("up", written).await;
+                written += 1;
+                let (calls_before, confirmations_before) = (calls(), confirmations(&nodes));
+                assert_eq!(count(&scatter, node, steps).await, (written, nodes.led(node)));
+                let made = calls() - calls_before;
+                assert!((1..MANY_NODES as u64).contains(&made), "node {node}, {steps} steps: {made} calls");
+                assert_eq!(confirmations(&nodes), confirmations_before, "node {node}, {steps} steps");
+            }
+        }
+        assert!(written > SERIES, "some node lacks a shard");
+    });
+}
+
+#[test]
+fn a_paused_or_killed_node_that_leads_nothing_delays_no_query() {
+    /// A query takes a few ticks, and its shortest timeout is 250 ms.
+    const DELAY_MAX: Duration = Duration::from_millis(100);
+    for is_killed in [false, true] {
+        virtual_time::run(async move {
+            let mut nodes = start_many().await;
+            let only_follows = |node: &usize| {
+                held(&nodes, *node) > 0 && nodes.nodes[*node].own_status().replicas.iter().all(|r| !r.leads)
+            };
+            let follower = (0..MANY_NODES).find(only_follows).expect("there are more nodes than groups");
+            let last = MANY_NODES - 1;
+            nodes.nodes.swap(follower, last);
+            nodes.configs.swap(follower, last);
+            if is_killed {
+                nodes.kill_one(last);
+            } else {
+                nodes.nodes[last].set_paused(true);
+            }
+            nodes.write_one("up", SERIES).await;
+            for node in 0..last {
+                for steps in [SMALL, LARGE] {
+                    let began = Instant::now();
+                    assert_eq!(count(&nodes.nodes[node].scatter(), node, steps).await.0, SERIES + 1);
+                    let took = began.elapsed();
+                    assert!(took <= DELAY_MAX, "killed: {is_killed}, node {node}, {steps} steps: {took:?}");
+                }
+            }
+        });
+    }
 }
 
 #[test]

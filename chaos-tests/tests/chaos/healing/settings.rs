@@ -86,7 +86,7 @@ fn one_file_neither_deletes_data_nor_takes_replicas_away() {
 }
 
 /// Changes a setting through a node, and returns the change once it is known there.
-async fn set(nodes: &Nodes, node: usize, name: &str, value: &str) -> ChangeRecord {
+pub(super) async fn set(nodes: &Nodes, node: usize, name: &str, value: &str) -> ChangeRecord {
     let change = SettingsChange::parse(None, [(name, value)]).unwrap();
     trine_test_kit::until("the change is taken", PATIENCE, || async {
         match nodes.nodes[node].change_settings(change.clone()).await {

@@ -44,6 +44,8 @@ impl Stage {
             // Seals purge the log, so that new replicas need snapshots.
             config.head_age_ms_max = 8_000;
             config.stop_grace_ms = 10_000;
+            // A zone for each node compresses the connections, and lets a replica move to any node.
+            config.zone = config.node_name.clone();
         }
         Self {
             network: Network::new(seed),

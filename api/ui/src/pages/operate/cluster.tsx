@@ -1,7 +1,12 @@
 // The map of zones, nodes and shards.
 import { type Cluster, type ClusterNode, type Healing, type Shard, useAdmin } from '../../api/admin';
+import { queryInstant } from '../../api/metrics';
+import { mayReadAllTenants, useOverview } from '../../api/overview';
+import { nowMs } from '../../core/clock';
 import { bytes, count, counted } from '../../core/format';
 import { grouped, total } from '../../core/frame';
+import { useLoad } from '../../core/load';
+import { spansZones, trafficPerDay, ZONE_TRAFFIC_QUERY } from '../../model/zones';
 import { Badge, Card, Notice, Notices, Result, Stat, Text } from '../../parts/basics';
 import { Table } from '../../parts/table';
 import { HealingCard } from './healing';
@@ -9,6 +14,7 @@ import { isDown, lagOf, NodeCard } from './node-card';
 import { HaltedNotice, TierCard, useTier } from './tier';
 
 const EVERY_MS = 1000;
+const TRAFFIC_EVERY_MS = 30_000;
 
 /** Names the shards without a leader. The admin API has no header for them, so each operator's page shows this. */
 export function LeaderlessNotice({ cluster }: { cluster?: Cluster }) {
@@ -139,11 +145,30 @@ function Summary({ cluster, nodes, shards }: { cluster?: Cluster; nodes: Cluster
         </Stat>
       )}
       <Stat name="Disk used">{bytes(total(nodes.map((node) => node.disk_used_bytes)))}</Stat>
+      {cluster && led === cluster.shards_count && spansZones(inUse) && <ZoneTraffic />}
       <Stat name="Version" tone={versions.length > 1 ? 'warn' : 'plain'}>
         <Text value={versions.join(', ')} max={40} />
       </Stat>
     </div>
   );
+}
+
+/** Shows nothing unless the cluster stores its own metrics, and the user may read them. */
+function ZoneTraffic() {
+  const overview = useOverview();
+  const own = overview?.tenants.find(({ name, samples }) => name === overview.own_tenant && samples > 0);
+  const skip = !overview || !own || !mayReadAllTenants(overview);
+  const { data } = useLoad(
+    [],
+    async ({ signal }) => {
+      // The page shows the present, for any tenant and range in its address.
+      const range = { startMs: nowMs(), endMs: nowMs() };
+      const ask = { tenant: own?.name ?? '', range, signal, isPreview: true };
+      return trafficPerDay(await queryInstant(ask, ZONE_TRAFFIC_QUERY));
+    },
+    { everyMs: TRAFFIC_EVERY_MS, skip },
+  );
+  return data ? <Stat name="Between zones">{data}</Stat> : null;
 }
 
 function ShardTable({ shards }: { shards: Shard[] }) {

@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trine_test_kit::{Cluster, binary, now_ms, until};
+use trine_test_kit::{Cluster, Turn, binary, now_ms, until};
 
 use super::{run, text};
 
@@ -139,4 +139,22 @@ async fn the_benchmark_times_sealed_lines_fresh_lines_and_a_tail() {
         assert_eq!(empty.map(|query| &query["name"]).collect::<Vec<_>>(), ["text that does not exist"]);
         assert_eq!(queries.len(), count);
     }
+}
+
+#[test]
+fn the_benchmark_shows_the_entries_and_the_traffic_of_a_steady_rate_in_three_zones() {
+    let _turn = Turn::take_blocking(3);
+    let flags = "bench logs --local 3 --zones --setting zones.traffic=least --set cluster.shards=4 --rate 50 \
+                 --connections 10 --lines 2000 --streams 20 --request-bytes 4096";
+    // The status is not read, because a busy machine spoils a measurement.
+    let done = Command::new(binary()).args(flags.split(' ')).output().unwrap();
+    let printed = text(&done.stdout) + &text(&done.stderr);
+    let numbers = |row: &str| -> Vec<f64> {
+        let cell = printed.lines().find_map(|line| line.split_once(row)).map_or("", |(_, cell)| cell);
+        cell.split_whitespace().filter_map(|word| word.parse().ok()).collect()
+    };
+    let entries = numbers("applied entries per request, all nodes");
+    assert!(matches!(entries[..], [entries] if entries > 0.0), "{printed}");
+    let bytes = numbers("bytes between nodes / zones per byte of lines");
+    assert!(matches!(bytes[..], [nodes, zones] if zones > 0.0 && zones <= nodes), "{printed}");
 }
