@@ -10,5 +10,6 @@ pub use label_index::LabelIndex;
 pub(crate) use label_index::postings_bytes;
 pub use matcher::{MatchOp, Matcher, MatcherError};
 pub use order::compare_labels;
-pub(crate) use select::SeeValue;
+pub(crate) use pattern::has_prefix;
 pub use select::{Postings, matches_labels, select};
+pub(crate) use select::{SeeValue, select_with};

@@ -13,6 +13,11 @@ use crate::meta::MetaState;
 const HEAD_BYTES_MIN: u64 = 1 << 20;
 /// Samples, lines and spans of a head may take this much, or twice as much as its series if that is more.
 const FACTS_BYTES_MAX: u64 = 64 << 20;
+/// Log lines of all heads of a node may take this much, however large the budget is. Unlike samples, they compress no
+/// better in a larger block.
+const NODE_LINES_BYTES_MAX: u64 = 128 << 20;
+/// A head's part of that is at least this much. Its block then still has some dozens of granules.
+const LINES_BYTES_MIN: u64 = 8 << 20;
 /// With fewer facts for each series, a block is mostly labels.
 const FACTS_PER_SERIES_MIN: u64 = 20;
 /// Min age of a head that is sealed to drop the series that have ended.
@@ -109,6 +114,8 @@ pub(super) struct SealPolicy {
     share_bytes: u64,
     /// Its part of the share of series.
     pub(super) series_bytes_max: u64,
+    /// Its part of [`NODE_LINES_BYTES_MAX`].
+    lines_bytes_max: u64,
     head_age_max: Duration,
 }
 
@@ -116,7 +123,8 @@ impl SealPolicy {
     /// Divides the shares of a node among its heads.
     pub(super) fn new(shares: &Shares, heads: u64, head_age_max: Duration) -> Self {
         let [share_bytes, series_bytes] = [shares.heads_soft, shares.series].map(|bytes| bytes / heads.max(1));
-        Self { share_bytes, series_bytes_max: series_bytes.max(HEAD_BYTES_MIN), head_age_max }
+        let lines_bytes_max = (NODE_LINES_BYTES_MAX / heads.max(1)).max(LINES_BYTES_MIN);
+        Self { share_bytes, series_bytes_max: series_bytes.max(HEAD_BYTES_MIN), lines_bytes_max, head_age_max }
     }
 
     /// The signal to seal by itself when the head is full. That pays if a block of metrics would be mostly labels, and if the
@@ -147,8 +155,9 @@ impl SealPolicy {
         // Series stay or come back with the next scrape, so only facts make an early seal worth it.
         let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2).max(head.series_bytes / 2);
         let makes_room = has_pressure && (facts_bytes >= worth_bytes || bytes >= self.share_bytes);
-        let saves_merge = head.has_many_log_runs && head.rows_bytes[0] >= head.bytes / 4 * 3;
-        if is_full || makes_room || saves_merge {
+        let has_many_lines = head.has_many_log_runs || head.rows_bytes[0] >= self.lines_bytes_max;
+        let is_full_of_lines = has_many_lines && head.rows_bytes[0] >= head.bytes / 4 * 3;
+        if is_full || makes_room || is_full_of_lines {
             let is_of_series = head.series_bytes >= head.bytes / 4
                 && head.facts < FACTS_PER_SERIES_MIN * head.series
                 && self.rows_to_seal(head).is_none();
@@ -269,6 +278,22 @@ mod tests {
         for (logs_mib, has_many_log_runs, expected) in [(20, true, Some(Bytes)), (20, false, None), (10, true, None)] {
             let head = HeadSize { rows_bytes: [logs_mib * MIB, 0], has_many_log_runs, ..head(0, 24 * MIB) };
             assert_eq!(policy.decide(head, Duration::ZERO, false), expected, "{head:?}");
+        }
+    }
+
+    #[test]
+    fn log_lines_are_sealed_early_also_with_a_large_budget() {
+        for (heads, logs_mib, other_mib, expected) in [
+            (16, 7, 0, None),
+            (16, 8, 0, Some(Bytes)),
+            (16, 8, 8, None),
+            (4, 31, 0, None),
+            (4, 32, 0, Some(Bytes)),
+            (64, 7, 0, None),
+        ] {
+            let head = HeadSize { rows_bytes: [logs_mib * MIB, 0], ..head(0, (logs_mib + other_mib) * MIB) };
+            let decided = policy(8 << 30, heads, Duration::MAX).decide(head, Duration::ZERO, false);
+            assert_eq!(decided, expected, "{heads} {head:?}");
         }
     }
 

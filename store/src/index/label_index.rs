@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use roaring::{MultiOps, RoaringBitmap};
 
-use super::Postings;
+use super::{Postings, has_prefix};
 use crate::model::labels::LabelsIter;
 
 /// Memory of a value besides its text and its ids: its place in the map, and the allocations of its text and bitmap.
@@ -69,6 +69,13 @@ impl LabelIndex {
         self.names.get(name)?.get(value)
     }
 
+    /// Whether the label `name` has more than `count` values that begin with `prefix`.
+    pub(crate) fn has_more_values(&self, name: &str, prefix: &str, count: usize) -> bool {
+        let Some(values) = self.names.get(name).filter(|values| values.len() > count) else { return false };
+        let mut from_prefix = values.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        prefix.is_empty() || from_prefix.nth(count).is_some_and(|(value, _)| value.starts_with(prefix))
+    }
+
     /// Estimate of the memory held.
     pub fn memory_bytes(&self) -> usize {
         self.names.values().flatten().map(|(value, ids)| postings_bytes(value, ids)).sum()
@@ -102,7 +109,7 @@ impl Postings for LabelIndex {
     ) -> Result<RoaringBitmap, Infallible> {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let values = self.names.get(name).into_iter().flat_map(|values| values.range::<str, _>(from));
-        let of_prefix = values.take_while(|(value, _)| value.starts_with(prefix));
+        let of_prefix = values.take_while(|(value, _)| has_prefix(value, prefix));
         Ok(of_prefix.filter(|(value, _)| keep(value)).map(|(_, ids)| ids).union())
     }
 }

@@ -66,11 +66,9 @@ impl Pattern {
     pub(crate) fn is_match(&self, text: &str) -> bool {
         match self {
             Self::Literals(literals) => literals.binary_search_by(|literal| literal.as_str().cmp(text)).is_ok(),
-            Self::Prefix { prefix, more } => {
-                text.strip_prefix(&**prefix).is_some_and(|rest| !(*more && rest.is_empty()))
-            }
+            Self::Prefix { prefix, more } => has_prefix(text, prefix) && !(*more && text.len() == prefix.len()),
             Self::Infix(infix) => text.contains(&**infix),
-            Self::Regex { prefix, regex } => text.starts_with(&**prefix) && regex.is_match(text),
+            Self::Regex { prefix, regex } => has_prefix(text, prefix) && regex.is_match(text),
         }
     }
 
@@ -86,6 +84,14 @@ impl Pattern {
     pub(crate) fn literals(&self) -> Option<&[String]> {
         if let Self::Literals(literals) = self { Some(literals) } else { None }
     }
+}
+
+/// Like `starts_with`, but an empty prefix is not compared.
+///
+/// The address of an empty text is not mapped. With AVX-512, glibc's `memcmp` then takes far longer than a whole match.
+#[inline]
+pub(crate) fn has_prefix(text: &str, prefix: &str) -> bool {
+    prefix.is_empty() || text.starts_with(prefix)
 }
 
 /// Reason for not compiling a pattern.

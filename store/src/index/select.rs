@@ -1,5 +1,6 @@
 //! From matchers to the set of series, over anything that has postings.
 use roaring::{MultiOps, RoaringBitmap};
+use smallvec::SmallVec;
 
 use super::pattern::Pattern;
 use super::{MatchOp, Matcher};
@@ -30,30 +31,46 @@ pub trait Postings {
 /// Ids that satisfy all matchers; no matcher selects all. A matcher that accepts "" accepts ids without the label too, so
 /// it is applied by subtracting the ids whose value it refuses.
 pub fn select<P: Postings + ?Sized>(index: &P, matchers: &[Matcher]) -> Result<RoaringBitmap, P::Error> {
+    select_with(index, matchers, &|_, _| None)
+}
+
+/// Selects like [`select`] for a caller that also has the labels of each id.
+///
+/// Before a matcher is tried on the values of its label, `by_labels` gets it and the ids that are left. It returns
+/// those that match, or `None` if the index is faster.
+pub(crate) fn select_with<P: Postings + ?Sized>(
+    index: &P,
+    matchers: &[Matcher],
+    by_labels: &dyn Fn(&Matcher, &RoaringBitmap) -> Option<RoaringBitmap>,
+) -> Result<RoaringBitmap, P::Error> {
+    let mut ordered: SmallVec<[(bool, bool, &Matcher); 8]> =
+        matchers.iter().map(|m| (m.matches_empty(), tests_values(m), m)).collect();
+    // Look-ups come first, because they are cheap and leave fewer ids for the tests.
+    ordered.sort_by_key(|(subtracts, tests, _)| (*subtracts, *tests));
     let mut selected: Option<RoaringBitmap> = None;
-    let (subtract, intersect): (Vec<&Matcher>, Vec<&Matcher>) = matchers.iter().partition(|m| m.matches_empty());
-    for matcher in intersect {
-        let ids = accepted(index, matcher)?;
-        let rest = match selected {
-            None => ids,
-            Some(so_far) => so_far & ids,
+    for (subtracts, tests, matcher) in ordered {
+        let tested = selected.as_ref().filter(|_| tests).and_then(|so_far| by_labels(matcher, so_far));
+        let rest = match (tested, selected) {
+            (Some(rest), _) => rest,
+            (None, None) if subtracts => index.all()? - refused(index, matcher)?,
+            (None, None) => accepted(index, matcher)?,
+            (None, Some(so_far)) if subtracts => so_far - refused(index, matcher)?,
+            (None, Some(so_far)) => so_far & accepted(index, matcher)?,
         };
         if rest.is_empty() {
             return Ok(rest);
         }
         selected = Some(rest);
     }
-    let mut selected = match selected {
-        Some(selected) => selected,
-        None => index.all()?,
-    };
-    for matcher in subtract {
-        if selected.is_empty() {
-            break;
-        }
-        selected -= refused(index, matcher)?;
+    selected.map_or_else(|| index.all(), Ok)
+}
+
+/// Whether the index tries the matcher on the values of its label, instead of looking values up.
+fn tests_values(matcher: &Matcher) -> bool {
+    match matcher.pattern() {
+        Some(pattern) => pattern.literals().is_none() || pattern.is_match(""),
+        None => matcher.value.is_empty(),
     }
-    Ok(selected)
 }
 
 fn accepted<P: Postings + ?Sized>(index: &P, matcher: &Matcher) -> Result<RoaringBitmap, P::Error> {
@@ -141,6 +158,13 @@ mod tests {
             let matchers: Vec<Matcher> = given.iter().map(|(op, v)| matcher(*op, v)).collect();
             let got: Vec<u32> = select(&index, &matchers).unwrap().iter().collect();
             assert_eq!(&got, expected, "{given:?}");
+            let by_labels = |matcher: &Matcher, ids: &RoaringBitmap| {
+                let matches = |id: &u32| matcher.matches(series[*id as usize].get("a").unwrap_or_default());
+                Some(ids.iter().filter(matches).collect())
+            };
+            let narrowed = [&matchers[..], &[Matcher::any_of("n", ["0", "1", "2", "3"])]].concat();
+            let tested: Vec<u32> = select_with(&index, &narrowed, &by_labels).unwrap().iter().collect();
+            assert_eq!(&tested, expected, "labels of {given:?}");
             let scanned: Vec<u32> =
                 (0..4).filter(|id| matches_labels(series[*id as usize].as_bytes(), &matchers)).collect();
             assert_eq!(&scanned, expected, "scan of {given:?}");

@@ -80,11 +80,14 @@ pub(crate) fn sources_of(
     tail: &[Arc<TailBatch>],
 ) -> Vec<Source> {
     let of_tail = tail.iter().filter(|b| *b.tenant == *tenant).map(|b| ClosedPiece::Tail(b.clone()));
-    let lists = runs.iter().map(|run| run.of_tenant(tenant).collect::<Vec<_>>()).chain([of_tail.collect()]);
     match signal {
         Signal::Traces => {
+            let lists = runs.iter().map(|run| run.of_tenant(tenant).collect::<Vec<_>>()).chain([of_tail.collect()]);
             lists.filter(|list| !list.is_empty()).map(|list| Source::new(streams.clone(), list)).collect()
         }
-        Signal::Logs | Signal::Metrics => vec![Source::new(streams.clone(), lists.flatten().collect())],
+        Signal::Logs | Signal::Metrics => {
+            let of_runs = runs.iter().flat_map(|run| run.of_tenant(tenant));
+            vec![Source::new(streams.clone(), of_runs.chain(of_tail).collect())]
+        }
     }
 }

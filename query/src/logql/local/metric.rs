@@ -1,4 +1,5 @@
 //! Range aggregations beside the data. Threads tally chunks, and add the tallies to the states of their series.
+mod by_stream;
 mod fields;
 mod sample;
 mod segments;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 
 use trine_store::rows::{LogChunk, Mask};
 
+use self::by_stream::ByStream;
 use self::sample::{Sampler, Sampling};
 use self::segments::{Segment, segments};
 use self::table::Table;
@@ -68,6 +70,7 @@ struct Counting {
 struct Lane {
     table: Table,
     sampler: Sampler,
+    by_stream: ByStream,
     cost: Cost,
 }
 
@@ -83,22 +86,31 @@ impl ChunkJob for Counting {
     }
 
     fn begin(&self) -> Lane {
-        Lane { table: self.table(), sampler: Sampler::new(&self.limits.memory), cost: Cost::default() }
+        let sampler = Sampler::new(&self.limits.memory);
+        Lane { table: self.table(), sampler, by_stream: ByStream::default(), cost: Cost::default() }
     }
 
     fn take(&self, shard: usize, chunk: &LogChunk<'_>, lane: &mut Lane) -> Result<()> {
-        if chunk.may_have_needles()? {
-            let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
-            chunk.drop_repeats(&mut mask)?;
-            self.hidden.drop(shard, chunk, &mut mask)?;
-            let segments = segments(chunk, self.grid, &self.sampling.plan.range)?;
-            if !segments.is_empty() {
-                let tally = self.tally((shard, chunk), mask, &segments, &mut lane.sampler)?;
-                lane.cost.add(tally.cost);
-                lane.table.add(&tally, &segments, &self.limits.stop)?;
-            }
+        if !chunk.may_have_needles()? {
+            return Ok(());
         }
-        Ok(())
+        let (sampling, stop) = (&self.sampling, &self.limits.stop);
+        let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
+        chunk.drop_repeats(&mut mask)?;
+        self.hidden.drop(shard, chunk, &mut mask)?;
+        let segments = segments(chunk, self.grid, &sampling.plan.range)?;
+        if segments.is_empty() {
+            return Ok(());
+        }
+        let metadata = Metadata::of(chunk, sampling.selector.pipeline.wanted());
+        let Lane { table, sampler, by_stream, cost } = lane;
+        if sampling.plan.kind == StateKind::Count && !sampling.reads_lines() && metadata.is_empty() {
+            cost.add(by_stream.count((sampling, sampler), (chunk, mask), &segments, table, stop)?);
+            return Ok(());
+        }
+        let tally = self.tally((shard, chunk), metadata, mask, &segments, sampler)?;
+        cost.add(tally.cost);
+        table.add(&tally, &segments, stop)
     }
 }
 
@@ -108,14 +120,14 @@ impl Counting {
     }
 
     /// The tally that an earlier query has kept, or a new one.
-    fn tally(
+    fn tally<'c>(
         &self,
-        (shard, chunk): (usize, &LogChunk<'_>),
+        (shard, chunk): (usize, &LogChunk<'c>),
+        metadata: Metadata<'c>,
         mask: Mask,
         segments: &[Segment],
         sampler: &mut Sampler,
     ) -> Result<Arc<Tally>> {
-        let metadata = Metadata::of(chunk, self.sampling.selector.pipeline.wanted());
         // Counts from the directory are made faster than they are found.
         let reads_columns = self.sampling.reads_lines() || !metadata.is_empty();
         let question = self.kept_as.as_ref().filter(|_| reads_columns).map(|query| question(query, &mask, segments));

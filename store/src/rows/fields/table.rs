@@ -38,7 +38,8 @@ pub struct FieldShape {
 impl FieldKey {
     /// The keys of the objects around the field, outermost first, and then its own key.
     pub fn path(&self) -> impl Iterator<Item = &str> + Clone {
-        self.path.split(char::from(NESTING))
+        // A search for one character has a set-up that short keys do not repay.
+        self.path.split([char::from(NESTING)])
     }
 
     /// Whether a column has the values. Otherwise only the lines have them.

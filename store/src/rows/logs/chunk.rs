@@ -143,17 +143,16 @@ impl<'a> LogChunk<'a> {
 
     /// Keys and types of the structured metadata, sorted.
     pub fn metadata_columns(&self) -> Vec<(&'a str, ValueType)> {
-        let all: Vec<(Scope, &str, ValueType)> = match &self.all.listed[self.at].piece {
+        let mut columns: Vec<_> = match &self.all.listed[self.at].piece {
             ClosedPiece::Granule(granule) => {
-                granule.meta.columns.iter().map(|c| (c.scope, c.key.as_str(), c.value_type)).collect()
+                let of_lines = granule.meta.columns.iter().filter(|c| c.scope == Scope::Record);
+                of_lines.map(|c| (c.key.as_str(), c.value_type)).collect()
             }
             ClosedPiece::Tail(batch) => {
-                let columns = batch.shapes().iter().flat_map(|shape| shape.iter());
-                columns.map(|c| (c.scope, c.key.as_str(), c.value_type)).collect()
+                let all = batch.shapes().iter().flat_map(|shape| shape.iter());
+                all.filter(|c| c.scope == Scope::Record).map(|c| (c.key.as_str(), c.value_type)).collect()
             }
         };
-        let of_lines = all.into_iter().filter(|(scope, ..)| *scope == Scope::Record);
-        let mut columns: Vec<_> = of_lines.map(|(_, key, value_type)| (key, value_type)).collect();
         columns.sort_unstable();
         columns.dedup();
         columns

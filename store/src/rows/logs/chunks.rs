@@ -148,21 +148,22 @@ impl LogChunks {
         self.scan.share.as_deref().filter(|share| share.concerns(made_at)).map(|share| (share, made_at))
     }
 
-    /// Number, first time and last time of each stream of the scan in a chunk. Sorts no tail batch.
-    pub(super) fn stream_times(&self, listed: &Listed) -> Vec<(u32, i64, i64)> {
+    /// Calls `see` with the number, first time and last time of each stream of the scan in a chunk. Sorts no tail batch.
+    pub(super) fn stream_times(&self, listed: &Listed, mut see: impl FnMut(u32, i64, i64)) {
         let ClosedPiece::Tail(batch) = &listed.piece else {
             let stretches = listed.layout.get().into_iter().flat_map(|layout| &layout.stretches);
-            return stretches.map(|stretch| (stretch.stream, stretch.first_ns, stretch.last_ns)).collect();
+            return stretches.for_each(|stretch| see(stretch.stream, stretch.first_ns, stretch.last_ns));
         };
-        let mut times = match self.reading.find::<SortedTail>(batch.id, Form::Sorted) {
-            Some(sorted) => sorted.spans.iter().map(|span| (span.stream, span.min_ns, span.max_ns)).collect(),
-            None => batch.stream_times(),
+        let see_selected = |(stream, first_ns, last_ns): (u32, i64, i64)| {
+            let number = self.selection.number(listed.source, stream);
+            if number != NOT_SELECTED {
+                see(number, first_ns, last_ns);
+            }
         };
-        times.retain_mut(|(stream, ..)| {
-            *stream = self.selection.number(listed.source, *stream);
-            *stream != NOT_SELECTED
-        });
-        times
+        match self.reading.find::<SortedTail>(batch.id, Form::Sorted) {
+            Some(sorted) => sorted.spans.iter().map(|s| (s.stream, s.min_ns, s.max_ns)).for_each(see_selected),
+            None => batch.stream_times().into_iter().for_each(see_selected),
+        }
     }
 
     fn sort(&self, listed: &Listed, chunk: &Chunk<'_>) -> Result<Layout> {

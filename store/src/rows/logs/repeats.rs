@@ -20,7 +20,7 @@ const KEPT_LINES_MIN: usize = 256;
 /// The times at which chunks have lines.
 #[derive(Debug)]
 pub(super) struct Overlaps {
-    /// Stretches of all chunks, by stream and first time.
+    /// Stretches of all chunks, by stream and first time. Empty if none overlaps another, as is usual.
     extents: Vec<Extent>,
 }
 
@@ -38,11 +38,14 @@ impl Overlaps {
     fn new(chunks: &LogChunks) -> Self {
         let mut extents = Vec::new();
         for (chunk, listed) in (0..).zip(&chunks.listed) {
-            for (stream, first_ns, last_ns) in chunks.stream_times(listed) {
+            chunks.stream_times(listed, |stream, first_ns, last_ns| {
                 extents.push(Extent { stream, chunk, first_ns, last_ns, reach_ns: last_ns });
-            }
+            });
         }
         extents.sort_unstable_by_key(|extent| (extent.stream, extent.first_ns));
+        if extents.is_sorted_by(|a, b| (a.stream, a.last_ns) < (b.stream, b.first_ns)) {
+            return Self { extents: Vec::new() };
+        }
         for of_stream in extents.chunk_by_mut(|a, b| a.stream == b.stream) {
             for at in 1..of_stream.len() {
                 of_stream[at].reach_ns = of_stream[at].reach_ns.max(of_stream[at - 1].reach_ns);
@@ -77,6 +80,9 @@ impl LogChunk<'_> {
     /// Earlier chunks that may repeat a stretch with lines in `mask`. They are sorted, so that each is opened once.
     fn overlapping(&self, mask: &Mask) -> Vec<(usize, &Stretch)> {
         let overlaps = self.all.overlaps.get_or_init(|| Overlaps::new(self.all));
+        if overlaps.extents.is_empty() {
+            return Vec::new();
+        }
         let origin = |at: usize| match &self.all.listed[at].piece {
             ClosedPiece::Granule(granule) => granule.origin,
             ClosedPiece::Tail(batch) => batch.id,

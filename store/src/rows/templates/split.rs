@@ -161,7 +161,7 @@ impl Template<'_> {
 
     /// Whether all lines have a literal, or none. `None` if it depends on their variables.
     pub fn contains(&self, literal: &[u8]) -> Option<bool> {
-        let has = |part: &[u8]| memmem::find(self.text, part).is_some();
+        let has = |part: &[u8]| has_part(self.text, part);
         if !literal.contains(&PLACEHOLDER) && has(literal) {
             return Some(true);
         }
@@ -186,6 +186,17 @@ impl Template<'_> {
             let is_cut = range.start == 0 || range.end == literal.len();
             (needed != 0 && needed & !alphabet == 0 && (is_cut || needed & DIGIT != 0)).then_some(range)
         })
+    }
+}
+
+/// Whether a text has a part. In a short text, preparing a searcher costs more than trying each place of the first byte.
+fn has_part(text: &[u8], part: &[u8]) -> bool {
+    const SHORT_BYTES_MAX: usize = 512;
+    match part.first() {
+        Some(first) if text.len() <= SHORT_BYTES_MAX => {
+            memchr::memchr_iter(*first, text).any(|at| text[at..].starts_with(part))
+        }
+        _ => memmem::find(text, part).is_some(),
     }
 }
 

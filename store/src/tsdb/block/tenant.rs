@@ -12,7 +12,7 @@ use super::tables::{
     ChunkRef, PAIR_BYTES, SeriesPiece, SeriesRow, Symbols, TimesRef, decode_metadata, decode_postings, decode_times,
 };
 use crate::codec;
-use crate::index::{Postings, SeeValue, postings_bytes};
+use crate::index::{Postings, SeeValue, has_prefix, postings_bytes};
 use crate::model::{Labels, Slot};
 use crate::read_at::ReadAhead;
 use crate::tsdb::chunk::ints;
@@ -445,7 +445,7 @@ impl Postings for TenantIndex {
         let mut kept = Vec::new();
         for (symbol, of_value) in &postings[postings.partition_point(|(symbol, _)| *symbol < from)..] {
             let value = self.symbol(*symbol)?;
-            if !value.starts_with(prefix) {
+            if !has_prefix(value, prefix) {
                 break;
             }
             if keep(value) {

@@ -1,4 +1,5 @@
 //! Tail batches: the decoded columns of recently applied parts, in log order.
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -7,6 +8,8 @@ use crate::part::SampleKind;
 
 /// Selections that scan a batch before its rows are put in order: sorting costs about as much as so many scans.
 const SCANS_BEFORE_ORDER: u32 = 6;
+/// Rows that a scan skips at once by their least and greatest series.
+const ZONE_ROWS: usize = 64;
 
 /// Samples as they came. The three float columns are equally long.
 #[derive(Debug, Default)]
@@ -24,6 +27,8 @@ pub(in crate::tsdb) struct Batch {
 struct Order {
     scans: AtomicU32,
     rows: OnceLock<Vec<u32>>,
+    /// Least and greatest series of each [`ZONE_ROWS`] rows. The first scan for few series makes them.
+    zones: OnceLock<Vec<(u32, u32)>>,
 }
 
 impl Clone for Batch {
@@ -94,6 +99,18 @@ impl Batch {
         }))
     }
 
+    /// Rising ranges of rows that have all floats of `selected`, which rises.
+    ///
+    /// The series of a target have neighbouring references and arrive together, so few series leave few rows.
+    pub(in crate::tsdb) fn rows_near<'a>(&'a self, selected: &'a [u32]) -> impl Iterator<Item = Range<usize>> + 'a {
+        let ends = |zone: &[u32]| zone.iter().fold((u32::MAX, 0), |(min, max), id| (min.min(*id), max.max(*id)));
+        let zones = self.order.zones.get_or_init(|| self.series.chunks(ZONE_ROWS).map(ends).collect());
+        zones.iter().zip((0..).step_by(ZONE_ROWS)).filter_map(|((min, max), start)| {
+            let next = selected.get(selected.partition_point(|id| id < min))?;
+            (next <= max).then(|| start..self.series.len().min(start + ZONE_ROWS))
+        })
+    }
+
     /// Rows that a selection may have to scan or sort, however few series it has.
     pub(super) fn unsorted_len(&self) -> usize {
         if self.order.rows.get().is_some() { self.blobs.len() } else { self.len() }
@@ -123,5 +140,24 @@ impl Piece for Batch {
         let shift = self.payloads.len();
         self.payloads.extend_from_slice(&newer.payloads);
         self.blobs.extend(newer.blobs.iter().map(|b| BlobRecord { start: b.start + shift, ..*b }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scan_skips_the_zones_without_its_series_also_after_an_append() {
+        let batch_of = |series: Range<u32>| {
+            let mut batch = Batch::default();
+            series.for_each(|id| batch.push(id, 0, 0));
+            batch
+        };
+        let mut batch = batch_of(1000..1200);
+        assert_eq!(Vec::from_iter(batch.rows_near(&[7, 1063, 1199])), [0..64, 192..200]);
+        assert_eq!(batch.rows_near(&[7, 1200]).count(), 0);
+        batch.append(batch_of(0..60));
+        assert_eq!(Vec::from_iter(batch.rows_near(&[59, 1064])), [64..128, 192..256, 256..260]);
     }
 }

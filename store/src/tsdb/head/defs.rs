@@ -7,13 +7,15 @@ use smallvec::SmallVec;
 
 use super::packed::{PackedLabels, Packer};
 use super::pieces::Piece;
-use crate::index::{LabelIndex, MatchOp, Matcher, SeeValue, matches_labels, select};
+use crate::index::{LabelIndex, MatchOp, Matcher, SeeValue, matches_labels, select_with};
 use crate::model::{Labels, Slot};
 use crate::tsdb::estimate::{Estimate, INDEX_EFFORT, Probe, common_max};
 
 /// Memory of a series without an index besides its labels: its place in the list, the allocation of its labels, and
 /// its key in `by_name`. A query makes the keys, so they are charged ahead.
 const PLAIN_BYTES: usize = 64 + size_of::<u64>();
+/// Values of an index that a matcher is tried on in the time that it takes for the labels of one series.
+const VALUES_PER_SERIES: usize = 4;
 const METRIC_NAME: &str = "__name__";
 
 /// One series.
@@ -141,10 +143,11 @@ impl DefSegment {
     /// References of the tenant's series that satisfy all matchers.
     pub(super) fn select(&self, tenant: &str, matchers: &[Matcher]) -> RoaringBitmap {
         match &self.index {
-            Some(index) => match index.get(tenant).map(|of_tenant| select(of_tenant, matchers)) {
-                Some(Ok(ids)) => ids,
-                None => RoaringBitmap::new(),
-            },
+            Some(index) => {
+                let Some(index) = index.get(tenant) else { return RoaringBitmap::new() };
+                let Ok(ids) = select_with(index, matchers, &|matcher, ids| self.by_labels(index, matcher, ids));
+                ids
+            }
             None => {
                 let mut ids = RoaringBitmap::new();
                 self.scan(tenant, matchers, &mut |id| {
@@ -153,6 +156,15 @@ impl DefSegment {
                 ids
             }
         }
+    }
+
+    /// The series among `ids` that satisfy a matcher. `None` unless they are far fewer than the values of its label.
+    ///
+    /// Each shard has nearly all values of a label such as `pod`, but only its part of a metric's series.
+    fn by_labels(&self, index: &LabelIndex, matcher: &Matcher, ids: &RoaringBitmap) -> Option<RoaringBitmap> {
+        let matches = |id: &u32| matcher.matches(self.packed.value((id - self.first) as usize, &matcher.name));
+        let pays = index.has_more_values(&matcher.name, matcher.prefix(), ids.len() as usize * VALUES_PER_SERIES);
+        pays.then(|| ids.iter().filter(matches).collect())
     }
 
     /// Calls `see` with the matching series of a segment without an index. Returns the number of series that it read.
@@ -246,6 +258,31 @@ mod tests {
             segment.push(Arc::from("t"), Labels::from_pairs([("A", "b"), (METRIC_NAME, *name)]).unwrap(), Slot(0));
         }
         segment
+    }
+
+    #[test]
+    fn a_pattern_is_tried_on_the_series_of_a_metric_if_its_label_has_far_more_values() {
+        let mut plain = DefSegment::starting_at(1000);
+        for n in 0..100 {
+            let (name, pod) = (if n % 10 == 0 { "rare" } else { "common" }, format!("pod-{n:02}"));
+            let labels = Labels::from_pairs([(METRIC_NAME, name), ("pod", if n == 50 { "" } else { pod.as_str() })]);
+            plain.push(Arc::from("t"), labels.unwrap(), Slot(0));
+        }
+        let indexed = DefSegment::merge(&[Arc::new(plain.clone())]);
+        for (name, op, pattern, count, is_by_labels) in [
+            ("rare", MatchOp::Regex, ".*-3.*", 1, true),
+            ("rare", MatchOp::NotRegex, ".*-3.*", 9, true),
+            ("rare", MatchOp::Regex, "pod-.+", 9, true),
+            ("rare", MatchOp::Eq, "", 1, true),
+            ("rare", MatchOp::Regex, "pod-3.*", 1, false),
+            ("common", MatchOp::Regex, ".*-3.*", 9, false),
+        ] {
+            let matchers = [Matcher::new("pod", op, pattern).unwrap(), Matcher::equal(METRIC_NAME, name)];
+            let ids = indexed.select("t", &matchers);
+            assert_eq!((ids.len(), &ids), (count, &plain.select("t", &matchers)), "{matchers:?}");
+            let (index, of_metric) = (&indexed.index.as_ref().unwrap()["t"], indexed.select("t", &matchers[1..]));
+            assert_eq!(indexed.by_labels(index, &matchers[0], &of_metric).is_some(), is_by_labels, "{matchers:?}");
+        }
     }
 
     #[test]

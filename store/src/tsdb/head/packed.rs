@@ -25,6 +25,15 @@ impl PackedLabels {
         numbers(self.sets.get(position)).for_each(|pair| out.extend_from_slice(self.pairs.get(pair)));
     }
 
+    /// The value of a label in a set; empty without the label.
+    pub(super) fn value(&self, position: usize, name: &str) -> &str {
+        let value = numbers(self.sets.get(position)).find_map(|pair| {
+            let mut reader = Reader::new(self.pairs.get(pair));
+            if reader.bytes("label name").ok()? == name.as_bytes() { reader.str("label value").ok() } else { None }
+        });
+        value.unwrap_or_default()
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         self.pairs.memory_bytes() + self.sets.memory_bytes()
     }
@@ -140,6 +149,7 @@ mod tests {
                 let mut unpacked = Vec::new();
                 all.unpack(position, &mut unpacked);
                 prop_assert_eq!(&unpacked[..], labels.as_bytes());
+                prop_assert_eq!(all.value(position, "b"), labels.get("b").unwrap_or_default());
             }
         }
     }

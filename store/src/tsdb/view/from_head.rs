@@ -1,4 +1,5 @@
 //! A selection's samples in one head.
+use std::ops::Range;
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
@@ -331,6 +332,7 @@ impl Tail {
         };
         let is_wanted =
             |series: u32, time_ms: i64| time_ms >= min_ms && time_ms <= max_ms && !deleted.has(series, time_ms);
+        let selected: Vec<u32> = ids.iter().collect();
         let mut rows: Vec<(u32, i64, u64)> = Vec::new();
         for (batch_at, batch) in (0..).zip(head.batches()) {
             let before = rows.len() + tail.blobs.len();
@@ -348,10 +350,16 @@ impl Tail {
                     of_series.for_each(|row| take(at, series, *row as usize));
                 }
             } else {
-                for (row, &series) in batch.series.iter().enumerate() {
-                    if let Some(at) = position(series) {
-                        take(at, series, row);
+                let mut scan = |rows: Range<usize>| {
+                    for (row, &series) in rows.clone().zip(&batch.series[rows]) {
+                        if let Some(at) = position(series) {
+                            take(at, series, row);
+                        }
                     }
+                };
+                match is_selective {
+                    true => batch.rows_near(&selected).for_each(scan),
+                    false => scan(0..batch.series.len()),
                 }
             }
             for (row, blob) in (0..).zip(&batch.blobs) {
@@ -383,7 +391,7 @@ impl Tail {
     }
 
     /// Positions of a series' floats.
-    fn rows(&self, at: u32) -> std::ops::Range<usize> {
+    fn rows(&self, at: u32) -> Range<usize> {
         self.offsets[at as usize] as usize..self.offsets[at as usize + 1] as usize
     }
 

@@ -20,8 +20,16 @@ pub(super) struct Segment {
 /// The segments of all lines in some window. Reads the times only if an edge of a window cuts a stretch.
 pub(super) fn segments(chunk: &LogChunk<'_>, grid: Grid, range: &RangeExpr) -> Result<Vec<Segment>> {
     let shifted = |time_ns: i64| time_ns.saturating_add(range.offset_ns);
-    let mut found = Vec::new();
+    let mut found = Vec::with_capacity(chunk.stretches().len());
+    // Most stretches end before the chunk's first edge, and share its divisions.
+    let first_ns = shifted(chunk.stretches().iter().map(|stretch| stretch.first_ns).min().unwrap_or_default());
+    let first_edge_ns = grid.same_steps_until(first_ns, range.range_ns);
+    let first_steps = grid.steps_of(first_ns, range.range_ns);
     for (at, stretch) in chunk.stretches().iter().enumerate() {
+        if shifted(stretch.last_ns) <= first_edge_ns {
+            found.extend(first_steps.map(|steps| Segment { stretch: at, positions: stretch.positions.clone(), steps }));
+            continue;
+        }
         let Range { mut start, end } = stretch.positions;
         let mut time_ns = stretch.first_ns;
         loop {

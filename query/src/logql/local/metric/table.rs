@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::logql::fragment::{FRAME_BYTES, Reply, SeriesList};
 use crate::logql::local::reply::Replies;
 use crate::logql::plan::{Grid, StateKind};
-use crate::logql::state::{SAMPLE_BYTES, SeriesState};
+use crate::logql::state::{Part, SAMPLE_BYTES, SeriesState};
 use crate::memory::{Account, Charge};
 use crate::stop::Stop;
 
@@ -82,7 +82,17 @@ impl Table {
         if frame.series.is_empty() { Ok(()) } else { replies.send(Reply::Series(frame)) }
     }
 
-    fn position(&mut self, key: &[u8]) -> Result<usize> {
+    pub(super) fn steps(&self) -> usize {
+        self.grid.steps
+    }
+
+    /// Adds to the series at a position. The part must not be a raw sample, because nothing is charged.
+    pub(super) fn add_part(&mut self, position: usize, segment: &Segment, part: &Part) {
+        self.states[position].add(segment.steps, part);
+    }
+
+    /// The position of a series, which is added if it is new.
+    pub(super) fn position(&mut self, key: &[u8]) -> Result<usize> {
         if let Some(at) = self.positions.get(key) {
             return Ok(*at);
         }
