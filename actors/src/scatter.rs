@@ -11,7 +11,7 @@ mod missed;
 mod reply;
 mod serve;
 mod session;
-mod votes;
+pub(crate) mod votes;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

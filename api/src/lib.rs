@@ -31,6 +31,7 @@ mod explain;
 pub mod fake;
 #[doc(hidden)]
 pub mod fuzz;
+mod haste;
 mod ingest;
 pub mod loki;
 mod mcp;

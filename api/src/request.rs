@@ -6,7 +6,6 @@ pub(crate) mod completeness;
 pub(crate) mod connection;
 pub(crate) mod decode_turns;
 pub(crate) mod dropped;
-pub(crate) mod haste;
 pub(crate) mod inner_queries;
 pub(crate) mod kept;
 pub(crate) mod params;

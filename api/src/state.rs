@@ -362,7 +362,7 @@ impl Api {
             return Ok(Vec::new());
         }
         let demoted: Vec<bool> = parts.iter().map(|part| part.demoted).collect();
-        let outcomes = self.ingest().write(parts, crate::request::haste::take_may_wait()).await?;
+        let outcomes = self.ingest().write(parts, crate::haste::take_may_wait()).await?;
         self.registry().count_outcomes(demoted.into_iter().zip(&outcomes));
         Ok(outcomes)
     }

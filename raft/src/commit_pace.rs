@@ -15,7 +15,7 @@ use crate::type_config::{Command, Entry, EntryPayload, LogId, TypeConfig};
 /// Min time between two new commit positions. It is well below the time that a reader gives a follower.
 const INTERVAL: Duration = Duration::from_millis(20);
 /// Entries that follow each other within this time are dense. A commit then waits as long for the next entries to carry it.
-/// It covers two windows of writes (ADR 0072).
+/// It covers a window of writes (ADR 0072).
 const DENSE_WITHIN: Duration = Duration::from_millis(120);
 /// Min time between two new commit positions while entries are dense. A reader ends the wait.
 const DENSE_INTERVAL: Duration = Duration::from_millis(250);

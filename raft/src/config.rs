@@ -64,7 +64,7 @@ impl MultiConfig {
         Self {
             cluster: cluster.into(),
             node,
-            threads: std::env::var("X_THREADS").map_or(2, |n| n.parse().unwrap_or(2)),
+            threads: (std::thread::available_parallelism().map_or(1, usize::from) / 4).max(2),
             heartbeat: Duration::from_millis(150),
             election_min: Duration::from_millis(500),
             election_max: Duration::from_millis(1000),

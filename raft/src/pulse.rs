@@ -95,9 +95,10 @@ fn beat(
         }
         let Some(sleepers) = sleepers else { return (true, false) };
         let away = away(metrics, absence);
-        let may_sleep = pulses.may_sleep(metrics, &away);
-        // The answer to the last pulse is one interval old.
-        let age_max = if may_sleep { interval * 3 / 2 } else { interval / 2 };
+        // Between two windows of steady writes, a pulse would only be refused.
+        let may_sleep = !pulses.has_proposed_within(now, interval) && pulses.may_sleep(metrics, &away);
+        // The answer to the last pulse is one interval old, and that to the last append one window.
+        let age_max = if may_sleep { interval * 3 / 2 } else { interval * 3 / 4 };
         let mut needs_heartbeat = false;
         for (&replica, member) in metrics.membership_config.membership().nodes().filter(|(id, _)| **id != metrics.id) {
             let (node, answered) = (NodeId(member.node), pulses.answered(metrics, replica));

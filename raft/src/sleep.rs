@@ -103,6 +103,10 @@ impl Pulses {
         self.proposed = Some(now);
     }
 
+    pub(crate) fn has_proposed_within(&self, now: Moment, time: Duration) -> bool {
+        self.proposed.is_some_and(|proposed| now < proposed + time)
+    }
+
     /// Whether this leader has nothing left to send: it has applied its whole log, and each member has it.
     /// Members that are `away` do not count.
     pub(crate) fn may_sleep(&self, metrics: &RaftMetrics, away: &[u64]) -> bool {

@@ -51,7 +51,7 @@ const NOT_COMMITTED: &str = "a majority of its replicas has not stored the write
 /// A write that adds more bytes to the logs pays for its own entries, and waits for no window.
 const WAITING_BYTES_MAX: usize = 256 << 10;
 /// Small writes leave for their leaders this part of a window before its end.
-const LEAD_PARTS: u32 = 5;
+const LEAD_PARTS: u32 = 8;
 
 /// The times of the first try of a write. Retries wait for nothing.
 #[derive(Clone, Copy, Debug, Default)]

@@ -56,32 +56,7 @@ impl Votes {
 }
 
 /// The nodes that are asked only for their votes: they have a replica of some shard of the route, and read none.
-pub(super) fn other_voters(meta: &MetaState, route: &Route) -> BTreeSet<u64> {
+pub(crate) fn other_voters(meta: &MetaState, route: &Route) -> BTreeSet<u64> {
     let records = route.values().flatten().filter_map(|shard| meta.shards.get(shard));
     records.flat_map(|record| record.nodes()).filter(|node| !route.contains_key(node)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::meta::{ReplicaRecord, ShardRecord};
-
-    #[test]
-    fn each_node_with_a_replica_is_called_once() {
-        for shards_count in [16, 100, 400] {
-            let nodes_of = |shard: u64| [0, 33, 67].map(|step| (shard * 7 + step) % 100 + 1);
-            let record = |shard: u32| ShardRecord {
-                replicas: nodes_of(shard.into()).map(|node| ReplicaRecord { replica: node, node }).to_vec(),
-                ..ShardRecord::default()
-            };
-            let meta =
-                MetaState { shards: (0..shards_count).map(|s| (s, record(s))).collect(), ..MetaState::default() };
-            let mut route = Route::new();
-            (0..shards_count).for_each(|shard| route.entry(nodes_of(shard.into())[0]).or_default().push(shard));
-            let mut called: Vec<u64> = other_voters(&meta, &route).into_iter().chain(route.into_keys()).collect();
-            called.sort_unstable();
-            let holders: BTreeSet<u64> = meta.shards.values().flat_map(ShardRecord::nodes).collect();
-            assert_eq!(called, Vec::from_iter(holders));
-        }
-    }
 }

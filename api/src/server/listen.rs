@@ -19,9 +19,9 @@ use tower::ServiceExt;
 
 use super::connections::{Connections, Slot};
 use super::tls::Tls;
+use crate::haste;
 use crate::request::connection::http2::HEADERS_BYTES_MAX;
 use crate::request::connection::{Activity, Socket, Watched, Wire, long_query};
-use crate::request::haste;
 use crate::state::stopping::Stopping;
 
 /// Longest pause between two requests of a connection. Agents that send every minute keep theirs. A request head that has

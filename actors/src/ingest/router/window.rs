@@ -52,7 +52,7 @@ impl Window {
     pub(super) fn enter(&self, length: Duration) -> Option<Instant> {
         let (now, mut state) = (Instant::now(), self.state());
         // The small writes of other nodes come once a window.
-        let is_steady = state.note(now).is_some_and(|last| now <= last + 2 * length);
+        let is_steady = state.note(now).is_some_and(|last| now <= last + length * 3 / 2);
         let rests = state.rest_end.is_some_and(|end| now < end);
         (state.open.is_some() || (is_steady && !rests)).then(|| state.wait(next_multiple(now, length)))
     }

@@ -346,7 +346,7 @@ impl Setting {
             Self::QueryAcrossSignals => ("query.across_signals", SWITCH, 1),
             Self::McpEnabled => ("mcp.enabled", SWITCH, 1),
             Self::QueryStrict => ("query.strict", SWITCH, 0),
-            Self::WriteMaxWait => ("write.max_wait", Form::Time(0, 1_000), 50),
+            Self::WriteMaxWait => ("write.max_wait", Form::Time(0, 1_000), 80),
             Self::ZonesTraffic => ("zones.traffic", Form::Word(&["plain", "compressed", "least"]), 1),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();

@@ -17,11 +17,11 @@ use crate::virtual_time::{Quality, run};
 const NODES: usize = 3;
 const SHARDS: u32 = 3;
 /// The default of `write.max_wait`.
-const WINDOW: Duration = Duration::from_millis(50);
+const WINDOW: Duration = Duration::from_millis(80);
 /// Max time of a write that waits for no window. Each message and each sync takes a tick of 2 ms.
 const AT_ONCE_MAX: Duration = Duration::from_millis(35);
 /// Max time of a write that waits.
-const WAITING_MAX: Duration = Duration::from_millis(75);
+const WAITING_MAX: Duration = Duration::from_millis(105);
 const WRITES_PER_SECOND: u32 = 180;
 /// A node whose first window has a lone write rests from waiting for up to 2 s.
 const WARM_UP: Duration = Duration::from_millis(2500);

@@ -1,10 +1,11 @@
 //! Counts of large clusters, as `docs/operations/sizing.md` shows them.
 use super::*;
 use crate::scatter::cover::{Route, fewest_nodes};
+use crate::scatter::votes::other_voters;
 
 const SHARDS_PER_NODE: u32 = 4;
 
-/// Messages of a query through `me`: fragments, and one confirmation from each node to each peer that it needs.
+/// Messages of the first query of a rule group through `me`: fragments, and one confirmation from each node to each peer that it needs.
 fn calls(meta: &MetaState, leaders: &BTreeMap<u32, u64>, me: u64, route: &Route) -> usize {
     let of_node = |(node, shards): (&u64, &Vec<u32>)| {
         let needed = |shard: &u32| {
@@ -28,7 +29,7 @@ fn row(nodes: usize, zones: usize) -> String {
     let leaders = plan_leaders(&votes.collect(), &meta.nodes.keys().copied().collect(), &BTreeMap::new());
     let mut by_leader = Route::new();
     leaders.iter().for_each(|(shard, node)| by_leader.entry(*node).or_default().push(*shard));
-    let mut highest = [0; 6];
+    let mut highest = [0; 5];
     for &me in meta.nodes.keys() {
         let route = fewest_nodes(meta, me, &|_| true);
         let mut covered: Vec<u32> = route.values().flatten().copied().collect();
@@ -39,8 +40,10 @@ fn row(nodes: usize, zones: usize) -> String {
         );
         let held = meta.shards.values().filter(|record| record.on_node(me).is_some());
         let peers = held.clone().flat_map(|record| record.nodes()).collect::<BTreeSet<u64>>().len() - 1;
-        let [small, large] = [&route, &by_leader].map(|route| calls(meta, &leaders, me, route));
-        let counts = [held.count(), peers, route.len(), small, by_leader.len(), large];
+        let called = other_voters(meta, &by_leader).into_iter().chain(by_leader.keys().copied());
+        let of_query = called.filter(|node| *node != me).count();
+        assert!(of_query < nodes, "one call for each other node");
+        let counts = [held.count(), peers, of_query, route.len(), calls(meta, &leaders, me, &route)];
         highest = std::array::from_fn(|nth| counts[nth].max(highest[nth]));
     }
     format!("| {nodes} | {zones} | {shards} | {} |\n", highest.map(|count| count.to_string()).join(" | "))
