@@ -11,7 +11,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
-use tonic::transport::server::TcpIncoming;
 
 use crate::{
     Address, Bounds, Committed, Done, Group, GroupId, GroupStatus, LogDevice, Machine, Mark, Multi, MultiConfig,
@@ -289,13 +288,12 @@ pub(crate) struct Running {
 }
 
 /// Serves `multi` until the sender is dropped. No other test gets the address after that.
-pub(crate) async fn serve(multi: &Multi) -> (SocketAddr, oneshot::Sender<()>) {
+pub(crate) async fn serve(multi: &Multi, peers: &PeerBook) -> (SocketAddr, oneshot::Sender<()>) {
     let listener = TcpListener::bind(trine_test_kit::own_address()).await.unwrap();
     let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
     let server = tonic::transport::Server::builder().add_service(multi.server());
-    // Without it, replies wait for the peer's delayed acknowledgements: 40 ms.
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+    let incoming = peers.link().incoming(listener, || true);
     // Aborted rather than drained: a killed node finishes nothing.
     let serving = tokio::spawn(server.serve_with_incoming(incoming));
     tokio::spawn(async move {
@@ -327,7 +325,7 @@ impl TestNode {
         if self.shares_messages {
             multi.share_messages();
         }
-        let (address, stop_server) = serve(&multi).await;
+        let (address, stop_server) = serve(&multi, &self.peers).await;
         self.running = Some(Running { multi, address, machines: HashMap::new(), stop_server });
         address
     }

@@ -12,7 +12,7 @@ use crate::connections::{Connections, Lane};
 use crate::testing::{TestNode, Warehouse, cluster, introduce, leader_among, open_everywhere, replica, soon};
 use crate::trunk::{Client, Trunk, WINDOW_BYTES};
 use crate::wire::{VERSION, proto};
-use crate::{Group, GroupId, Layer, NodeId, PeerPath, PeerZone};
+use crate::{Address, Group, GroupId, Layer, NodeId, PeerPath, PeerZone};
 
 const GROUP: GroupId = GroupId(1);
 
@@ -53,6 +53,9 @@ async fn a_group_sleeps_beside_a_dead_node_and_wakes_for_its_return() {
     let dead = (open_everywhere(&mut nodes, GROUP).await + 1) % 3;
     nodes.swap(dead, 2);
     nodes[2].stop().await;
+    // The open connections of a stopped test node still answer pulses, unlike those of a process.
+    let closed = Address::new(trine_test_kit::own_address().to_string(), None);
+    nodes[..2].iter().for_each(|node| node.peers.set_address(nodes[2].id, closed.clone()));
     let items = [&b"before"[..], b"in sleep"].map(Bytes::from_static);
     for item in &items {
         let (_, group) = asleep(&nodes[..2]).await;

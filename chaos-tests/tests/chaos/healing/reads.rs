@@ -21,7 +21,7 @@ const SMALL: i64 = 1;
 const LARGE: i64 = 60_000;
 /// Nodes and shards of a cluster in which a node has only some of the shards.
 const MANY_NODES: usize = 5;
-const MANY_SHARDS: usize = 3;
+const MANY_SHARDS: usize = 2;
 
 /// Three nodes with some series. Also returns the node that leads neither shard.
 async fn start(version: &str) -> (Nodes, usize) {
@@ -97,16 +97,14 @@ fn a_lone_query_on_many_nodes_calls_each_node_at_most_once_and_sees_the_last_wri
 }
 
 #[test]
-fn a_paused_or_killed_node_that_leads_nothing_delays_no_query() {
+fn a_paused_or_killed_node_that_leads_no_shard_delays_no_query() {
     /// A query takes a few ticks, and its shortest timeout is 250 ms.
     const DELAY_MAX: Duration = Duration::from_millis(100);
     for is_killed in [false, true] {
         virtual_time::run(async move {
             let mut nodes = start_many().await;
-            let only_follows = |node: &usize| {
-                held(&nodes, *node) > 0 && nodes.nodes[*node].own_status().replicas.iter().all(|r| !r.leads)
-            };
-            let follower = (0..MANY_NODES).find(only_follows).expect("there are more nodes than groups");
+            let only_follows = |node: &usize| held(&nodes, *node) > 0 && nodes.led(*node) == 0;
+            let follower = (0..MANY_NODES).find(only_follows).expect("there are more replicas of a shard than leaders");
             let last = MANY_NODES - 1;
             nodes.nodes.swap(follower, last);
             nodes.configs.swap(follower, last);

@@ -24,7 +24,7 @@ Durations have the units `s`, `m`, `h`, `d`, `w` and `y`, so `13m` is 13 minutes
 bound of the node applies. The column *default* has that bound for a node with the default configuration.";
 
 /// Title, the starts of the names, and a paragraph.
-const SECTIONS: [(&str, &[&str], &str); 12] = [
+const SECTIONS: [(&str, &[&str], &str); 13] = [
     (
         "Retention",
         &["retention."],
@@ -39,6 +39,11 @@ const SECTIONS: [(&str, &[&str], &str); 12] = [
         "The cluster moves replicas by itself, to even out the nodes and to replace dead ones.",
     ),
     ("Splits", &["split."], "The cluster splits a shard by itself once it is too large or too busy."),
+    (
+        "Cost of replication",
+        &["write.", "zones."],
+        "[Sizing](operations/sizing.md#traffic-between-zones) explains both.",
+    ),
     ("Tier", &["tier."], "These settings apply once `trine admin tier enable` has run."),
     ("Remote write", &["remote_write."], "The receivers are in the section `remote_write` of prometheus.yml."),
     ("Queries", &["query.", "mcp."], "These settings apply to metrics, logs and traces alike."),
