@@ -13,11 +13,11 @@ use crate::meta::MetaState;
 const HEAD_BYTES_MIN: u64 = 1 << 20;
 /// Samples, lines and spans of a head may take this much, or twice as much as its series if that is more.
 const FACTS_BYTES_MAX: u64 = 64 << 20;
-/// Log lines of all heads of a node may take this much, however large the budget is. Unlike samples, they compress no
-/// better in a larger block.
-const NODE_LINES_BYTES_MAX: u64 = 128 << 20;
-/// A head's part of that is at least this much. Its block then still has some dozens of granules.
-const LINES_BYTES_MIN: u64 = 8 << 20;
+/// Heads of log lines are sealed early once all heads of a node take this much, however large the budget is. Unlike
+/// samples, lines compress hardly better in a larger block.
+const BUSY_NODE_BYTES: u64 = 48 << 20;
+/// Min size of such a head. A smaller one is mostly its tail, and would make a block of few granules.
+const LINES_BYTES_MIN: u64 = 5 << 20;
 /// With fewer facts for each series, a block is mostly labels.
 const FACTS_PER_SERIES_MIN: u64 = 20;
 /// Min age of a head that is sealed to drop the series that have ended.
@@ -104,6 +104,8 @@ pub(super) struct HeadSize {
     pub(super) rows_bytes: [u64; 2],
     /// Whether the runs of log lines would soon be merged.
     pub(super) has_many_log_runs: bool,
+    /// Bytes of all heads on the node that count against their soft share.
+    pub(super) node_bytes: u64,
     /// Whether the shard has feature level 3. Then series have a share of their own, and outlive a seal.
     pub(super) keeps_series: bool,
 }
@@ -114,7 +116,7 @@ pub(super) struct SealPolicy {
     share_bytes: u64,
     /// Its part of the share of series.
     pub(super) series_bytes_max: u64,
-    /// Its part of [`NODE_LINES_BYTES_MAX`].
+    /// Size at which a head of log lines is sealed on a busy node.
     lines_bytes_max: u64,
     head_age_max: Duration,
 }
@@ -123,7 +125,7 @@ impl SealPolicy {
     /// Divides the shares of a node among its heads.
     pub(super) fn new(shares: &Shares, heads: u64, head_age_max: Duration) -> Self {
         let [share_bytes, series_bytes] = [shares.heads_soft, shares.series].map(|bytes| bytes / heads.max(1));
-        let lines_bytes_max = (NODE_LINES_BYTES_MAX / heads.max(1)).max(LINES_BYTES_MIN);
+        let lines_bytes_max = (BUSY_NODE_BYTES / heads.max(1)).max(LINES_BYTES_MIN);
         Self { share_bytes, series_bytes_max: series_bytes.max(HEAD_BYTES_MIN), lines_bytes_max, head_age_max }
     }
 
@@ -155,7 +157,8 @@ impl SealPolicy {
         // Series stay or come back with the next scrape, so only facts make an early seal worth it.
         let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2).max(head.series_bytes / 2);
         let makes_room = has_pressure && (facts_bytes >= worth_bytes || bytes >= self.share_bytes);
-        let has_many_lines = head.has_many_log_runs || head.rows_bytes[0] >= self.lines_bytes_max;
+        let has_many_lines = head.has_many_log_runs
+            || (head.node_bytes >= BUSY_NODE_BYTES && head.rows_bytes[0] >= self.lines_bytes_max);
         let is_full_of_lines = has_many_lines && head.rows_bytes[0] >= head.bytes / 4 * 3;
         if is_full || makes_room || is_full_of_lines {
             let is_of_series = head.series_bytes >= head.bytes / 4
@@ -204,6 +207,7 @@ mod tests {
             facts,
             rows_bytes: [0; 2],
             has_many_log_runs: false,
+            node_bytes: 0,
             keeps_series: false,
         }
     }
@@ -282,16 +286,17 @@ mod tests {
     }
 
     #[test]
-    fn log_lines_are_sealed_early_also_with_a_large_budget() {
-        for (heads, logs_mib, other_mib, expected) in [
-            (16, 7, 0, None),
-            (16, 8, 0, Some(Bytes)),
-            (16, 8, 8, None),
-            (4, 31, 0, None),
-            (4, 32, 0, Some(Bytes)),
-            (64, 7, 0, None),
+    fn a_busy_node_seals_log_lines_early_also_with_a_large_budget() {
+        for (heads, node_mib, logs_mib, other_mib, expected) in [
+            (16, 48, 5, 0, Some(Bytes)),
+            (16, 48, 4, 0, None),
+            (16, 47, 20, 0, None),
+            (16, 48, 5, 5, None),
+            (4, 48, 11, 0, None),
+            (4, 48, 12, 0, Some(Bytes)),
         ] {
-            let head = HeadSize { rows_bytes: [logs_mib * MIB, 0], ..head(0, (logs_mib + other_mib) * MIB) };
+            let (rows_bytes, node_bytes) = ([logs_mib * MIB, 0], node_mib * MIB);
+            let head = HeadSize { rows_bytes, node_bytes, ..head(0, (logs_mib + other_mib) * MIB) };
             let decided = policy(8 << 30, heads, Duration::MAX).decide(head, Duration::ZERO, false);
             assert_eq!(decided, expected, "{heads} {head:?}");
         }

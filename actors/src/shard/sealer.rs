@@ -107,7 +107,7 @@ pub(super) async fn keep(
             first_fact = first_fact.filter(|_| status.is_leader);
             continue;
         }
-        let head = head_size(&handle);
+        let head = head_size(&handle, &budget);
         first_fact = if head.facts == 0 { None } else { first_fact.or_else(|| Some(Instant::now())) };
         let age = first_fact.map_or(Duration::ZERO, |at| at.elapsed());
         if first_fact.is_some() {
@@ -147,7 +147,7 @@ async fn seal(handle: ShardHandle, only: Option<Signal>, reason: SealReason) {
     }
 }
 
-fn head_size(handle: &ShardHandle) -> HeadSize {
+fn head_size(handle: &ShardHandle, budget: &Budget) -> HeadSize {
     let view = handle.view();
     let metrics = view.metrics.heads.last().map(|open| open.stats());
     let rows_bytes = [&view.logs, &view.traces].map(|rows| rows.heads.last().map_or(0, |open| open.bytes));
@@ -160,6 +160,7 @@ fn head_size(handle: &ShardHandle) -> HeadSize {
         facts: handle.observed().head_facts.load(Ordering::Relaxed),
         rows_bytes,
         has_many_log_runs: view.logs.heads.last().is_some_and(|open| open.has_many_runs()),
+        node_bytes: budget.facts_bytes(),
         keeps_series: handle.observed().level() >= Level::THIRD,
     }
 }

@@ -66,6 +66,8 @@ pub(crate) enum Form<'a> {
     Rootless,
     /// Whether a source shares a trace with the distant section that has this id.
     Linked(u64),
+    /// The lines of a run's granule that the latest selective query has read.
+    Picked,
 }
 
 impl Form<'_> {
@@ -99,6 +101,7 @@ impl Form<'_> {
             Self::Fresh(index) => (25, index as u64),
             Self::Rootless => (26, 0),
             Self::Linked(section) => (27, section),
+            Self::Picked => (28, 0),
         };
         detail << 5 | tag
     }

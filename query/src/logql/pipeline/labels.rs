@@ -316,5 +316,9 @@ pub(super) fn push_sanitized(out: &mut String, key: &str) {
     if out.is_empty() && key.starts_with(|c: char| c.is_ascii_digit()) {
         out.push('_');
     }
+    // Most keys are valid names, and one copy is faster than a push for each character.
+    if key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
+        return out.push_str(key);
+    }
     out.extend(key.chars().map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '_' }));
 }

@@ -1,4 +1,5 @@
 //! A granule being read: times and streams decoded, columns on demand.
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::{ColumnMeta, Granule};
@@ -49,6 +50,10 @@ struct OpenColumn {
 
 /// A column looks at so many earlier ones for the same starts.
 const SHARING_REACH: usize = 64;
+/// The cache keeps picked lines of a run if they are at most one in so many of their granule.
+const LINES_PER_KEPT: usize = 3;
+/// A scan of one shard keeps no more lines once it has decompressed this much, so a wide one does not flood the cache.
+const KEEPING_BYTES_MAX: u64 = 1 << 20;
 
 /// Decoded rows of a granule. Regions are read at their first use.
 #[derive(Debug)]
@@ -61,7 +66,7 @@ pub(crate) struct OpenGranule {
     trace_ids: Option<usize>,
     body: OnceLock<Column>,
     /// The lines that were put together without the others.
-    picked: OnceLock<(Mask, Column)>,
+    picked: OnceLock<Arc<(Mask, Column)>>,
     columns: Vec<OnceLock<Arc<OpenColumn>>>,
     held: Mutex<Charge>,
 }
@@ -117,7 +122,7 @@ impl OpenGranule {
 
     #[inline]
     pub(crate) fn body(&self, row: u32) -> Result<&[u8]> {
-        let bodies = match self.picked.get() {
+        let bodies = match self.picked.get().map(Arc::as_ref) {
             Some((rows, bodies)) if rows.contains(row) => bodies,
             _ => self.bodies()?,
         };
@@ -134,19 +139,47 @@ impl OpenGranule {
 
     /// A column with at least the lines of some rows. If the first call asks for few, the others are not put together.
     pub(crate) fn bodies_of(&self, rows: &Mask) -> Result<&Column> {
-        if let Some((picked, bodies)) = self.picked.get() {
+        if let Some((picked, bodies)) = self.picked.get().map(Arc::as_ref) {
             if rows.iter().all(|row| picked.contains(row)) {
                 return Ok(bodies);
             }
+        } else if self.body.get().is_none() && self.granule.demand.is_some() {
+            return self.bodies_in_run(rows);
         } else if self.body.get().is_none()
             && 2 * rows.count() as usize <= self.len()
             && let Some(templates) = self.granule.templates(&self.reading)?
         {
             let lines = self.rebuild(&templates, Some(rows))?;
-            drop(self.picked.set((rows.clone(), Column::Blobs(lines))));
+            drop(self.picked.set(Arc::new((rows.clone(), Column::Blobs(lines)))));
             return self.bodies_of(rows);
         }
         self.bodies()
+    }
+
+    /// A run stores its lines whole, so a few of them cost as much as all. The cache keeps those few, because
+    /// dashboards search the newest lines again and again.
+    fn bodies_in_run(&self, rows: &Mask) -> Result<&Column> {
+        let kept = self.reading.find::<(Mask, Column)>(self.granule.id, Form::Picked);
+        if let Some(kept) = kept.filter(|kept| rows.iter().all(|row| kept.0.contains(row))) {
+            self.hold(kept.1.memory_bytes())?;
+            drop(self.picked.set(kept));
+            return self.bodies_of(rows);
+        }
+        let is_selective = LINES_PER_KEPT * rows.count() as usize <= self.len()
+            && self.reading.decompressed.load(Ordering::Relaxed) < KEEPING_BYTES_MAX;
+        let all = self.bodies()?;
+        if is_selective && self.reading.cache.is_some() {
+            let mut lines = Blobs::default();
+            for row in 0..self.len() {
+                lines.push(if rows.contains(row as u32) { all.blob(row).unwrap_or_default() } else { &[] });
+            }
+            lines.bytes.shrink_to_fit();
+            lines.ends.shrink_to_fit();
+            let lines = Column::Blobs(lines);
+            let bytes = lines.memory_bytes() + self.len() / 8;
+            self.reading.insert(self.granule.id, Form::Picked, Arc::new((rows.clone(), lines)), bytes);
+        }
+        Ok(all)
     }
 
     #[cold]

@@ -160,6 +160,26 @@ mod tests {
     }
 
     #[test]
+    fn few_lines_of_a_run_are_decompressed_once() {
+        let view = view(16 << 20);
+        // Every so many lines of the first granule, and whether they were decompressed.
+        let read = |stride: u32| {
+            let chunks = view.log_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap();
+            let chunk = chunks.chunk(0).unwrap();
+            let mut mask = chunk.positions_in(i64::MIN, i64::MAX).unwrap();
+            mask.retain(|position| position % stride == 0);
+            chunk.load_lines(&mask).unwrap();
+            let lines = Vec::from_iter(mask.iter().map(|at| chunk.row(at).unwrap().body().unwrap().to_vec()));
+            (lines, chunk.chunk.reading.decompressed.load(Ordering::Relaxed) > 0)
+        };
+        let (all, _) = read(1);
+        for (stride, is_decompressed) in [(1, true), (10, true), (10, false), (20, false), (7, true), (7, false)] {
+            let expected = Vec::from_iter(all.iter().step_by(stride as usize).cloned());
+            assert_eq!(read(stride), (expected, is_decompressed), "{stride}");
+        }
+    }
+
+    #[test]
     fn fields_and_templates_follow_the_positions_of_runs_and_tails() {
         let chunks = view(16 << 20).log_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap();
         let mut is_seen = [false; 2];
