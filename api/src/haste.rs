@@ -1,18 +1,40 @@
 //! Tells the clients that send back to back from the others. Only the writes of the others may wait for a window (ADR 0072).
 use std::cell::Cell;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// A request that follows an answer within this time has waited for that answer.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
+/// The pauses of a client that sends back to back have its round trip and its own work, but they stay short.
+const SHORT_PAUSE: Duration = Duration::from_millis(40);
+/// A client with a fixed rate has some short pauses in a row too, after requests that have waited.
+const SHORT_PAUSES_MAX: u32 = 8;
 
 tokio::task_local! {
     static MAY_WAIT: Cell<bool>;
 }
 
-/// Runs a request that came `pause` after the last answer on its connection. The first request has no pause, and never waits:
-/// its client may open a connection for each request.
-pub(crate) fn after<F: Future>(pause: Option<Duration>, request: F) -> impl Future<Output = F::Output> {
-    MAY_WAIT.scope(Cell::new(pause.is_some_and(|pause| pause >= PAUSE_MIN)), request)
+/// The pace of the requests on one connection.
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    short_pauses: AtomicU32,
+}
+
+impl Pace {
+    /// Notes a request that came `pause` after the last answer. The first request has no pause, and never waits: its client may
+    /// open a connection for each request.
+    pub(crate) fn may_wait(&self, pause: Option<Duration>) -> bool {
+        let Some(pause) = pause else { return false };
+        let before = self.short_pauses.load(Ordering::Relaxed);
+        let short_pauses = if pause < SHORT_PAUSE { before.saturating_add(1) } else { 0 };
+        self.short_pauses.store(short_pauses, Ordering::Relaxed);
+        pause >= PAUSE_MIN && short_pauses <= SHORT_PAUSES_MAX
+    }
+}
+
+/// Runs a request, whose first write gets `may_wait`.
+pub(crate) fn scope<F: Future>(may_wait: bool, request: F) -> impl Future<Output = F::Output> {
+    MAY_WAIT.scope(Cell::new(may_wait), request)
 }
 
 /// Whether the next write may wait. A request waits at most once, and not at all once it is large and has left its task.
@@ -27,9 +49,17 @@ mod tests {
     #[tokio::test]
     async fn only_the_first_write_of_a_request_after_a_pause_may_wait() {
         for (pause_ms, may_wait) in [(None, false), (Some(4), false), (Some(5), true)] {
-            let writes = after(pause_ms.map(Duration::from_millis), async { [take_may_wait(), take_may_wait()] });
+            let request = async { [take_may_wait(), take_may_wait()] };
+            let writes = scope(Pace::default().may_wait(pause_ms.map(Duration::from_millis)), request);
             assert_eq!(writes.await, [may_wait, false]);
         }
         assert!(!take_may_wait());
+    }
+
+    #[test]
+    fn a_distant_client_that_sends_back_to_back_waits_only_at_first() {
+        let pace = Pace::default();
+        let waits = |pause_ms: u64| (0..100).filter(|_| pace.may_wait(Some(Duration::from_millis(pause_ms)))).count();
+        assert_eq!([waits(10), waits(39), waits(40), waits(10)], [8, 0, 100, 8]);
     }
 }

@@ -50,6 +50,8 @@ const ANSWER_PATIENCE: Duration = Duration::from_secs(4);
 const NOT_COMMITTED: &str = "a majority of its replicas has not stored the write in time; see `trine admin status`";
 /// A write that adds more bytes to the logs pays for its own entries, and waits for no window.
 const WAITING_BYTES_MAX: usize = 256 << 10;
+/// Max time for which a large write waits for the pool. Writes that outrun the seals only pile up in the heads.
+const POOL_WAIT_MAX: Duration = Duration::from_millis(250);
 /// Small writes leave for their leaders this part of a window before its end.
 const LEAD_PARTS: u32 = 8;
 
@@ -119,9 +121,8 @@ impl Router {
         self.window.follow(self.window_length()?, wait_max)
     }
 
-    fn schedule(&self, parts: &[(u32, Bytes)], bytes: usize, haste: Haste) -> Schedule {
-        let is_light = || parts.iter().map(|(_, part)| entry_bytes(part)).sum::<usize>() <= WAITING_BYTES_MAX;
-        let Some(length) = self.window_length().filter(|_| haste == Haste::MayWait && is_light()) else {
+    fn schedule(&self, bytes: usize, haste: Haste) -> Schedule {
+        let Some(length) = self.window_length().filter(|_| haste == Haste::MayWait) else {
             return Schedule::default();
         };
         let Some(end) = self.window.enter(length) else { return Schedule { wait_ms: Some(0), ..Schedule::default() } };
@@ -179,7 +180,11 @@ impl Router {
         let started = Instant::now();
         let deadline = started + WRITE_DEADLINE;
         let bytes = parts.iter().map(|(_, part)| part.len()).sum();
-        let mut schedule = self.schedule(&parts, bytes, haste);
+        let is_light = parts.iter().map(|(_, part)| entry_bytes(part)).sum::<usize>() <= WAITING_BYTES_MAX;
+        if !is_light {
+            self.context.pool.wait_for_turn(POOL_WAIT_MAX).await;
+        }
+        let mut schedule = self.schedule(bytes, if is_light { haste } else { Haste::AtOnce });
         let small = schedule.window_end.is_none().then(|| self.tick.enter(bytes)).flatten();
         schedule.leaves = small.as_ref().map_or(schedule.leaves, |small| small.due);
         let mut pieces = Pieces::new(parts.len());

@@ -283,7 +283,18 @@ impl Drive {
         request.set_timeout(patience);
         let begin = if asked.readers == Readers::Any { FOLLOWER_OPEN_TIMEOUT } else { OPEN_PATIENCE };
         let begin = begin.min(self.give_up.saturating_duration_since(Instant::now()));
-        let stream = answer(begin, client.run_fragment(request)).await?;
+        let call = async move { answer(begin, client.run_fragment(request)).await };
+        let stream = if asked.shards.is_empty() {
+            // A query drops the votes that it has not needed. That would reset the stream, and h2 closes a connection after 1,024
+            // late frames for such streams. So a task reads each answer to its end.
+            let read = async move {
+                let replies = call.await?.take_until(tokio::time::sleep(OPEN_PATIENCE));
+                Ok::<Vec<_>, PeerError>(replies.collect().await)
+            };
+            futures::stream::iter(tokio::spawn(read).await.map_err(|_| PeerError::Silent)??).left_stream()
+        } else {
+            call.await?.right_stream()
+        };
         let memory = self.ctx.memory.clone();
         let mut window = memory.open();
         let mut received = 0_usize;

@@ -1,6 +1,7 @@
 //! The bounded pool for work that takes longer than an actor or an HTTP thread may be held: encoding, sealing,
 //! compaction.
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
@@ -30,6 +31,11 @@ impl Pool {
         Self { slots: self.urgent_slots.clone(), urgent_slots: self.urgent_slots.clone() }
     }
 
+    /// Waits until the jobs that wait now have begun and a thread is free, or until `wait_max` has passed.
+    pub(crate) async fn wait_for_turn(&self, wait_max: Duration) {
+        drop(tokio::time::timeout(wait_max, self.slots.acquire()).await);
+    }
+
     /// Runs `job` and returns what it returns.
     pub async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> Result<T, PoolError> {
         let slot = self.slots.clone().acquire_owned().await.map_err(|e| PoolError::Broken(e.to_string()))?;
@@ -55,5 +61,24 @@ mod tests {
         assert_eq!(pool.slots.available_permits(), 0);
         pool.urgent().run(move || release.send(7)).await.unwrap().unwrap();
         assert_eq!(long.await.unwrap(), Ok(7));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_turn_comes_with_a_free_thread_or_after_the_max_wait() {
+        let (pool, second) = (Pool::new(1), Duration::from_secs(1));
+        let began = tokio::time::Instant::now();
+        pool.wait_for_turn(second).await;
+        assert_eq!(began.elapsed(), Duration::ZERO);
+
+        let job = pool.slots.acquire().await.unwrap();
+        pool.wait_for_turn(second).await;
+        assert_eq!(began.elapsed(), second);
+
+        let ends = async {
+            tokio::time::sleep(second).await;
+            drop(job);
+        };
+        tokio::join!(pool.wait_for_turn(second * 5), ends);
+        assert_eq!(began.elapsed(), second * 2);
     }
 }

@@ -19,7 +19,7 @@ use tower::ServiceExt;
 
 use super::connections::{Connections, Slot};
 use super::tls::Tls;
-use crate::haste;
+use crate::haste::{self, Pace};
 use crate::request::connection::http2::HEADERS_BYTES_MAX;
 use crate::request::connection::{Activity, Socket, Watched, Wire, long_query};
 use crate::state::stopping::Stopping;
@@ -164,6 +164,7 @@ async fn run_connection(
     let (connection, progress) = (watched.connection(), watched.progress());
     let (seen, mut stops) = (progress.clone(), stopping.clone());
     let (end_time, connections, activity) = (end.time, end.connections.clone(), connection.activity().clone());
+    let pace = Arc::new(Pace::default());
     let service = tower::service_fn(move |request: Request<Incoming>| {
         let mut request = progress.request(request);
         request.extensions_mut().insert(connection.clone());
@@ -176,14 +177,14 @@ async fn run_connection(
         }
         let refused = long_query::restore(&mut request);
         let (router, progress, end) = (router.clone(), progress.clone(), end.clone());
-        let (pause, busy) = (connection.activity().pause(), connection.activity().busy());
+        let (may_wait, busy) = (pace.may_wait(connection.activity().pause()), connection.activity().busy());
         async move {
             let _busy = busy;
             if let Some(answer) = refused {
                 return Ok::<Response, Infallible>(answer);
             }
             let version = request.version();
-            let mut response = haste::after(pause, router.oneshot(request)).await?;
+            let mut response = haste::scope(may_wait, router.oneshot(request)).await?;
             end.announce(version, &mut response);
             progress.answer(response.status());
             Ok(response)

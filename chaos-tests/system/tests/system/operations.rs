@@ -8,4 +8,5 @@ mod panics;
 mod recovery;
 mod settings;
 mod stops;
-mod zones;
+mod windows;
+pub(crate) mod zones;

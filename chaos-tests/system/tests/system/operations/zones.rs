@@ -8,7 +8,7 @@ use super::settings::wait_settings;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The kit's number. The streams of a push reach each shard.
-const SHARDS: f64 = 4.0;
+pub(super) const SHARDS: f64 = 4.0;
 const STREAMS: usize = 32;
 /// Bytes before compression by which a node's traffic is judged. Pulses are a small part of them.
 const JUDGED_BYTES: f64 = 64_000.0;
@@ -22,7 +22,7 @@ const BLOCKS: [&str; 4] = [
 ];
 
 /// Sends 16 KB of lines that compress well, without a retry.
-async fn push(http: &Http) {
+pub(super) async fn push(http: &Http) {
     let line = "a line that repeats itself ".repeat(19);
     let stream = |n: usize| json!({"stream": {"app": format!("a{n}")}, "values": [[now_ns().to_string(), line]]});
     let body = json!({"streams": (0..STREAMS).map(stream).collect::<Vec<Value>>()}).to_string();
@@ -31,7 +31,7 @@ async fn push(http: &Http) {
 }
 
 /// Returns the status and the text of the answer to a change of one setting.
-async fn change(cluster: &Cluster, name: &str, value: &str) -> (u16, String) {
+pub(super) async fn change(cluster: &Cluster, name: &str, value: &str) -> (u16, String) {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let request = client.patch(format!("{}/admin/v1/settings", cluster.url)).header("content-type", "application/json");
     let reply = request.body(json!({"settings": {name: value}}).to_string()).send().await.unwrap();
@@ -45,10 +45,10 @@ async fn set_traffic(cluster: &Cluster, value: &str) {
 }
 
 /// Reads some series of each node.
-async fn read<const N: usize>(cluster: &Cluster, series: [&str; N]) -> Vec<[f64; N]> {
+pub(super) async fn read<const N: usize>(nodes: &[Http], series: [&str; N]) -> Vec<[f64; N]> {
     let mut values = Vec::new();
-    for node in &cluster.nodes {
-        let page = node.http.get("/metrics", &[]).await.text();
+    for http in nodes {
+        let page = http.get("/metrics", &[]).await.text();
         let value = |name: &str| -> f64 {
             let text = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             text.unwrap_or_else(|| panic!("{name} is not in:\n{page}")).parse().unwrap()
@@ -60,13 +60,13 @@ async fn read<const N: usize>(cluster: &Cluster, series: [&str; N]) -> Vec<[f64;
 
 /// Waits until the rise of some series since `before` is large enough on each node, and returns it.
 async fn rise<const N: usize>(
-    cluster: &Cluster,
+    nodes: &[Http],
     series: [&str; N],
     before: &[[f64; N]],
     is_enough: fn(&[f64; N]) -> bool,
 ) -> Vec<[f64; N]> {
     until(&format!("a rise of {series:?}"), TIMEOUT, || async move {
-        let now = read(cluster, series).await;
+        let now = read(nodes, series).await;
         let rises: Vec<[f64; N]> =
             now.iter().zip(before).map(|(now, before)| std::array::from_fn(|i| now[i] - before[i])).collect();
         if rises.iter().all(is_enough) { Ok(rises) } else { Err(format!("{rises:?}")) }
@@ -75,10 +75,10 @@ async fn rise<const N: usize>(
 }
 
 /// Waits until the traffic of each node has the effect of a value. A writer must run meanwhile.
-async fn until_applied(cluster: &Cluster, value: &str) {
+pub(crate) async fn until_applied(nodes: &[Http], value: &str) {
     until(&format!("the effect of {value}"), TIMEOUT, || async move {
-        let before = read(cluster, TRAFFIC).await;
-        let rises = rise(cluster, TRAFFIC, &before, |bytes| bytes[1] >= JUDGED_BYTES).await;
+        let before = read(nodes, TRAFFIC).await;
+        let rises = rise(nodes, TRAFFIC, &before, |bytes| bytes[1] >= JUDGED_BYTES).await;
         let has_effect = |bytes: &[f64; 2]| {
             let share = bytes[0] / bytes[1];
             if value == "plain" { share > 0.9 } else { share < 0.33 }
@@ -89,10 +89,10 @@ async fn until_applied(cluster: &Cluster, value: &str) {
 }
 
 /// Runs `work` beside a client that pushes to the nodes in turn.
-async fn under_writes(cluster: &Cluster, work: impl Future<Output = ()>) {
+pub(crate) async fn under_writes(nodes: &[Http], work: impl Future<Output = ()>) {
     let writes = async {
-        for node in cluster.nodes.iter().cycle() {
-            push(&node.http).await;
+        for http in nodes.iter().cycle() {
+            push(http).await;
         }
     };
     tokio::select! {
@@ -102,19 +102,20 @@ async fn under_writes(cluster: &Cluster, work: impl Future<Output = ()>) {
 }
 
 /// Seals heads that are worth a fetch. Returns the number of blocks for which a follower has asked its leader.
-async fn blocks_asked_for(cluster: &Cluster) -> f64 {
+async fn blocks_asked_for(cluster: &Cluster, nodes: &[Http]) -> f64 {
     for _ in 0..40 {
         push(&cluster.http).await;
     }
-    let before = read(cluster, BLOCKS).await;
+    let before = read(nodes, BLOCKS).await;
     cluster.flush().await;
-    let rises = rise(cluster, BLOCKS, &before, |blocks| blocks.iter().sum::<f64>() >= SHARDS).await;
+    let rises = rise(nodes, BLOCKS, &before, |blocks| blocks.iter().sum::<f64>() >= SHARDS).await;
     rises.iter().flat_map(|blocks| &blocks[1..]).sum()
 }
 
 #[tokio::test]
 async fn the_traffic_between_zones_follows_its_setting_without_a_failed_write_or_an_election() {
     let cluster = Cluster::builder(3).in_own_zones().start().await;
+    let nodes: Vec<Http> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     cluster.settle().await;
     wait_settings(&cluster).await;
     // A planned move of a leader would raise a term, too. A new node refuses changes until it knows the others' clocks.
@@ -128,19 +129,19 @@ async fn the_traffic_between_zones_follows_its_setting_without_a_failed_write_or
     assert!(status == 400 && text.contains("plain, compressed, least"), "{status} {text}");
 
     // The default compresses, and followers fetch blocks.
-    under_writes(&cluster, until_applied(&cluster, "compressed")).await;
-    assert!(blocks_asked_for(&cluster).await > 0.0);
+    under_writes(&nodes, until_applied(&nodes, "compressed")).await;
+    assert!(blocks_asked_for(&cluster, &nodes).await > 0.0);
 
-    let terms = read(&cluster, ["trine_raft_terms_total"]).await;
-    under_writes(&cluster, async {
+    let terms = read(&nodes, ["trine_raft_terms_total"]).await;
+    under_writes(&nodes, async {
         // Each change replaces the connections.
         for value in ["plain", "compressed", "plain", "least"].repeat(5) {
             set_traffic(&cluster, value).await;
-            until_applied(&cluster, value).await;
+            until_applied(&nodes, value).await;
         }
     })
     .await;
-    assert_eq!(read(&cluster, ["trine_raft_terms_total"]).await, terms);
+    assert_eq!(read(&nodes, ["trine_raft_terms_total"]).await, terms);
 
-    assert_eq!(blocks_asked_for(&cluster).await, 0.0, "with `least`, each replica writes its own blocks");
+    assert_eq!(blocks_asked_for(&cluster, &nodes).await, 0.0, "with `least`, each replica writes its own blocks");
 }

@@ -8,6 +8,7 @@ use trine_test_kit::{binary, until, until_blocking};
 
 use super::kept::{Kept, Nodes};
 use super::{TIMEOUT, below_level, refused};
+use crate::operations::zones::{under_writes, until_applied};
 
 const LAST_OLD_NODE: &str = "upgrade first: node-3 runs";
 
@@ -170,4 +171,24 @@ async fn founders_of_both_releases_begin_at_the_old_level_and_the_new_one_refuse
     });
     let listed = nodes.http(1).json("/admin/v1/upgrade", &[]).await;
     assert_eq!(listed["nodes"].as_array().unwrap().len(), 3, "{listed}");
+}
+
+/// Finalising replaces every connection between zones.
+#[tokio::test]
+async fn compression_between_zones_begins_with_finalising_and_fails_no_write() {
+    let Some(kept) = Kept::of_third_release() else { return };
+    let (old, today) = (kept.binary(), binary());
+    let mut nodes = Nodes::found(&[&old, &old, &old]);
+    let all: Vec<_> = nodes.all_http().collect();
+    nodes.wait_level(kept.level).await;
+    for node in 1..=3 {
+        nodes.set(node, &[&format!("node.zone=\"zone-{node}\"")]);
+        nodes.replace(node, &today).await;
+    }
+    under_writes(&all, async {
+        until_applied(&all, "plain").await;
+        nodes.finalize(1).await;
+        until_applied(&all, "compressed").await;
+    })
+    .await;
 }
