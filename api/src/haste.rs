@@ -9,6 +9,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const SHORT_PAUSE: Duration = Duration::from_millis(40);
 /// A client with a fixed rate has some short pauses in a row too, after requests that have waited.
 const SHORT_PAUSES_MAX: u32 = 8;
+/// Its first short pauses follow its longest waits, so they may be shorter than `PAUSE_MIN`.
+const LATE_REQUESTS_MAX: u32 = 2;
 
 tokio::task_local! {
     static MAY_WAIT: Cell<bool>;
@@ -24,11 +26,15 @@ impl Pace {
     /// Notes a request that came `pause` after the last answer. The first request has no pause, and never waits: its client may
     /// open a connection for each request.
     pub(crate) fn may_wait(&self, pause: Option<Duration>) -> bool {
-        let Some(pause) = pause else { return false };
+        let Some(pause) = pause else {
+            // Only a client that has made a long pause can be late.
+            self.short_pauses.store(LATE_REQUESTS_MAX, Ordering::Relaxed);
+            return false;
+        };
         let before = self.short_pauses.load(Ordering::Relaxed);
         let short_pauses = if pause < SHORT_PAUSE { before.saturating_add(1) } else { 0 };
         self.short_pauses.store(short_pauses, Ordering::Relaxed);
-        pause >= PAUSE_MIN && short_pauses <= SHORT_PAUSES_MAX
+        short_pauses <= if pause < PAUSE_MIN { LATE_REQUESTS_MAX } else { SHORT_PAUSES_MAX }
     }
 }
 
@@ -48,9 +54,10 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_first_write_of_a_request_after_a_pause_may_wait() {
+        let pace = Pace::default();
         for (pause_ms, may_wait) in [(None, false), (Some(4), false), (Some(5), true)] {
             let request = async { [take_may_wait(), take_may_wait()] };
-            let writes = scope(Pace::default().may_wait(pause_ms.map(Duration::from_millis)), request);
+            let writes = scope(pace.may_wait(pause_ms.map(Duration::from_millis)), request);
             assert_eq!(writes.await, [may_wait, false]);
         }
         assert!(!take_may_wait());
@@ -61,5 +68,12 @@ mod tests {
         let pace = Pace::default();
         let waits = |pause_ms: u64| (0..100).filter(|_| pace.may_wait(Some(Duration::from_millis(pause_ms)))).count();
         assert_eq!([waits(10), waits(39), waits(40), waits(10)], [8, 0, 100, 8]);
+    }
+
+    #[test]
+    fn a_client_with_a_fixed_rate_goes_on_waiting_when_a_wait_has_made_it_late() {
+        let pace = Pace::default();
+        let waits = [76, 0, 4, 13, 22, 31, 76, 0, 0, 0].map(|ms| pace.may_wait(Some(Duration::from_millis(ms))));
+        assert_eq!(waits, [true, true, true, true, true, true, true, true, true, false]);
     }
 }
