@@ -13,7 +13,7 @@ use crate::tsdb::estimate::{Estimate, INDEX_EFFORT, Probe, common_max};
 
 /// Memory of a series without an index besides its labels: its place in the list, the allocation of its labels, and
 /// its key in `by_name`. A query makes the keys, so they are charged ahead.
-const PLAIN_BYTES: usize = 64 + size_of::<u64>();
+const PLAIN_BYTES: usize = 72 + size_of::<u64>();
 /// Values of an index that a matcher is tried on in the time that it takes for the labels of one series.
 const VALUES_PER_SERIES: usize = 4;
 const METRIC_NAME: &str = "__name__";
@@ -23,6 +23,8 @@ const METRIC_NAME: &str = "__name__";
 struct SeriesDef {
     tenant: Arc<str>,
     labels: Labels,
+    /// The [`value_bits`] of all labels. They rule out most series without a read of their labels, which are seldom cached.
+    values: u64,
 }
 
 /// Series with consecutive references. Without an index it is short, and the series of a metric are scanned.
@@ -49,6 +51,12 @@ pub(super) fn labels(segments: &[Arc<DefSegment>], series: u32, buffer: &mut Vec
 /// A hash of a metric's name in the upper 32 bits.
 fn name_key(name: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(name.as_bytes()) << 32
+}
+
+/// A Bloom filter of one label value.
+fn value_bits(value: &[u8]) -> u64 {
+    let hash = xxhash_rust::xxh3::xxh3_64(value);
+    1 << (hash & 63) | 1 << (hash >> 6 & 63) | 1 << (hash >> 12 & 63)
 }
 
 impl Piece for DefSegment {
@@ -90,7 +98,8 @@ impl DefSegment {
         debug_assert!(self.index.is_none());
         self.bytes += PLAIN_BYTES + labels.as_bytes().len();
         self.by_name.take();
-        self.defs.push(SeriesDef { tenant, labels });
+        let values = labels.iter_bytes().fold(0, |bits, (_, value)| bits | value_bits(value));
+        self.defs.push(SeriesDef { tenant, labels, values });
         self.slots.push(slot);
     }
 
@@ -169,9 +178,12 @@ impl DefSegment {
 
     /// Calls `see` with the matching series of a segment without an index. Returns the number of series that it read.
     fn scan(&self, tenant: &str, matchers: &[Matcher], see: &mut dyn FnMut(u32)) -> usize {
+        let exact = matchers.iter().filter(|m| m.op == MatchOp::Eq && !m.value.is_empty());
+        let values = exact.fold(0, |bits, m| bits | value_bits(m.value.as_bytes()));
         let check = |position: u32| {
             let def = &self.defs[position as usize];
-            if &*def.tenant == tenant && matches_labels(def.labels.as_bytes(), matchers) {
+            let may_match = def.values & values == values;
+            if may_match && &*def.tenant == tenant && matches_labels(def.labels.as_bytes(), matchers) {
                 see(self.first + position);
             }
         };
