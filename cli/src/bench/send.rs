@@ -51,7 +51,7 @@ const LEAD_MAX: usize = 24;
 /// Sends every lane over a connection of its own, spread over `urls`.
 pub(super) async fn send(load: &Load, (urls, sign_in): (&[String], &SignIn), bar: &ProgressBar) -> Result<Sent, Error> {
     let mut pace = Pace::new(load.lanes.len());
-    pace.interval = load.requests_per_s.map(|rate| Duration::from_secs(1) / rate);
+    pace.times = load.requests_per_s.map(|rate| steady_times(&Vec::from_iter(load.lanes.iter().map(Vec::len)), rate));
     let mut clients = Vec::new();
     for (at, lane) in load.lanes.iter().enumerate() {
         let client = Http { keeps_one_connection: true, ..Http::signed_in(sign_in) }.build()?;
@@ -85,27 +85,40 @@ fn quantiles(mut latencies_us: Vec<u64>) -> Latency {
     Latency { p50: at(0.5), p99: at(0.99), max: at(1.0) }
 }
 
+/// The time of each request, for lanes of these lengths. A longer lane sends more often, so all lanes end together.
+fn steady_times(lengths: &[usize], requests_per_s: u32) -> Vec<Vec<Duration>> {
+    let mut order = Vec::new();
+    for (lane, &length) in lengths.iter().enumerate() {
+        let offset = lane as f64 / lengths.len() as f64;
+        order.extend((0..length).map(|request| ((request as f64 + offset) / length as f64, lane)));
+    }
+    order.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut times = vec![Vec::new(); lengths.len()];
+    for ((_, lane), nth) in order.into_iter().zip(0..) {
+        times[lane].push(Duration::from_secs(nth) / requests_per_s);
+    }
+    times
+}
+
 /// How far each lane is, so that none runs ahead.
 struct Pace {
     done: tokio::sync::watch::Sender<Vec<usize>>,
-    /// The time between two requests at a steady rate. The lanes take turns.
-    interval: Option<Duration>,
+    /// At a steady rate, the time of each request of each lane.
+    times: Option<Vec<Vec<Duration>>>,
     /// The time of the first request.
     began: OnceLock<tokio::time::Instant>,
 }
 
 impl Pace {
     fn new(lanes: usize) -> Self {
-        Self { done: tokio::sync::watch::Sender::new(vec![0; lanes]), interval: None, began: OnceLock::new() }
+        Self { done: tokio::sync::watch::Sender::new(vec![0; lanes]), times: None, began: OnceLock::new() }
     }
 
-    /// Waits for the time of a request at a steady rate. A lane that is late catches up.
+    /// Ends when a lane may send a request. At a steady rate, a lane that is late catches up.
     async fn turn(&self, lane: usize, request: usize) {
-        if let Some(interval) = self.interval {
-            let nth = request * self.done.borrow().len() + lane;
-            let began = *self.began.get_or_init(tokio::time::Instant::now);
-            tokio::time::sleep_until(began + interval.mul_f64(nth as f64)).await;
-        }
+        let Some(times) = &self.times else { return self.wait(request).await };
+        let began = *self.began.get_or_init(tokio::time::Instant::now);
+        tokio::time::sleep_until(began + times[lane][request]).await;
     }
 
     /// Ends when no lane is more than [`LEAD_MAX`] behind `request`.
@@ -138,7 +151,6 @@ impl Lane<'_> {
         let mut latencies_us = Vec::with_capacity(self.requests.len());
         for (at, request) in self.requests.iter().enumerate() {
             self.pace.turn(self.at, at).await;
-            self.pace.wait(at).await;
             let started = Instant::now();
             match self.deliver(request, &mut sent).await {
                 Ok(()) => {
@@ -222,12 +234,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn at_a_steady_rate_the_lanes_take_turns() {
-        let pace = Pace { interval: Some(Duration::from_millis(250)), ..Pace::new(3) };
+        let pace = Pace { times: Some(steady_times(&[3; 3], 4)), ..Pace::new(3) };
         let began = tokio::time::Instant::now();
         for (lane, request, at_ms) in [(0, 0, 0), (2, 0, 500), (0, 1, 750), (1, 0, 750), (1, 2, 1750)] {
             pace.turn(lane, request).await;
             assert_eq!(began.elapsed().as_millis(), at_ms);
         }
+    }
+
+    #[test]
+    fn lanes_of_different_lengths_keep_the_rate() {
+        let seconds =
+            steady_times(&[4, 2, 0], 1).into_iter().map(|lane| Vec::from_iter(lane.iter().map(Duration::as_secs)));
+        assert_eq!(Vec::from_iter(seconds), [vec![0, 2, 3, 5], vec![1, 4], vec![]]);
     }
 
     #[tokio::test]
