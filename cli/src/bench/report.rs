@@ -124,10 +124,11 @@ impl Report {
                 Signal::Logs => ("byte of lines", |m| m.sent.raw_bytes),
                 _ => (facts.trim_end_matches('s'), |m| m.sent.facts),
             };
-            rows.push(row(format!("bytes between nodes / zones per {unit}"), &|m| {
-                let count = count(m) as f64;
-                m.replication
-                    .map_or("-".into(), |r| format!("{:.2} / {:.2}", r.sent_bytes / count, r.zone_bytes / count))
+            rows.push(row(format!("bytes between nodes per {unit}"), &|m| {
+                per(m.replication.map(|r| r.sent_bytes / count(m) as f64), 2)
+            }));
+            rows.push(row(format!("bytes between zones per {unit}"), &|m| {
+                per(m.replication.map(|r| r.zone_bytes / count(m) as f64), 2)
             }));
         }
         rows.push(row(format!("CPU s per million {facts}, until sealed"), &|m| per(m.cpu_s_per_million(), 3)));

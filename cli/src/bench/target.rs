@@ -240,10 +240,13 @@ impl Target {
         let failed = |e: reqwest::Error| Error::Bench(format!("change {url}: {}", crate::error::root_cause(&e)));
         let request = client.patch(&url).json(&json!({"settings": settings})).timeout(SETTLE_PATIENCE);
         let reply = request.send().await.map_err(failed)?;
-        match reply.status() {
-            status if status.is_success() => Ok(()),
-            status => Err(Error::Bench(format!("change {url}: {status}: {}", reply.text().await.map_err(failed)?))),
+        let status = reply.status();
+        if status.is_success() {
+            return Ok(());
         }
+        let text = reply.text().await.map_err(failed)?;
+        let json: Value = serde_json::from_str(&text).unwrap_or_default();
+        Err(Error::Bench(format!("change the settings: {status}: {}", json["error"].as_str().unwrap_or(&text))))
     }
 
     /// Bytes of sealed data, of all nodes together. `None` without a data directory to look into.

@@ -1,8 +1,11 @@
 // The traffic between zones, from the nodes' own metrics.
 import { digits } from '../core/format';
 
-/** Bytes a second that all nodes send to other zones. An hour also has the bursts of fetched blocks. */
-export const ZONE_TRAFFIC_QUERY = 'sum(rate(trine_peer_sent_bytes_total{zone="other"}[1h]))';
+/**
+ * Bytes a second that all nodes send to other zones. An hour also has the bursts of fetched blocks.
+ * One rate over the whole hour would be far too low in a younger cluster.
+ */
+export const ZONE_TRAFFIC_QUERY = 'avg_over_time(sum(rate(trine_peer_sent_bytes_total{zone="other"}[5m]))[1h:1m])';
 const SECONDS_PER_DAY = 86_400;
 /** Clouds price traffic by the GB. */
 const GB = 1e9;
@@ -15,5 +18,5 @@ export const spansZones = (nodes: { zone: string }[]): boolean =>
 export function trafficPerDay(rows: { value: string }[]): string | undefined {
   const gigabytes = (Number(rows[0]?.value) * SECONDS_PER_DAY) / GB;
   if (!Number.isFinite(gigabytes) || gigabytes <= 0) return undefined;
-  return `${gigabytes < 0.01 ? '< 0.01' : digits(gigabytes)} GB a day`;
+  return `${gigabytes < 0.01 ? '< 0.01' : digits(gigabytes)} GB`;
 }

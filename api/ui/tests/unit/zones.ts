@@ -15,6 +15,6 @@ it('shows bytes a second as GB a day, and nothing without traffic', () => {
   assert.equal(trafficPerDay([]), undefined);
   assert.deepEqual(
     ['0', 'NaN', '1', '33000', '1e6', '1e9'].map((value) => trafficPerDay([{ value }])),
-    [undefined, undefined, '< 0.01 GB a day', '2.85 GB a day', '86.4 GB a day', '86400 GB a day'],
+    [undefined, undefined, '< 0.01 GB', '2.85 GB', '86.4 GB', '86400 GB'],
   );
 });

@@ -168,7 +168,7 @@ function ZoneTraffic() {
     },
     { everyMs: TRAFFIC_EVERY_MS, skip },
   );
-  return data ? <Stat name="Between zones">{data}</Stat> : null;
+  return data ? <Stat name="Zone traffic a day">{data}</Stat> : null;
 }
 
 function ShardTable({ shards }: { shards: Shard[] }) {

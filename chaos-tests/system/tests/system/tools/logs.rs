@@ -155,6 +155,6 @@ fn the_benchmark_shows_the_entries_and_the_traffic_of_a_steady_rate_in_three_zon
     };
     let entries = numbers("applied entries per request, all nodes");
     assert!(matches!(entries[..], [entries] if entries > 0.0), "{printed}");
-    let bytes = numbers("bytes between nodes / zones per byte of lines");
+    let bytes = ["nodes", "zones"].map(|ends| numbers(&format!("bytes between {ends} per byte of lines"))).concat();
     assert!(matches!(bytes[..], [nodes, zones] if zones > 0.0 && zones <= nodes), "{printed}");
 }
