@@ -12,8 +12,7 @@ pub(super) const SHARDS: f64 = 4.0;
 const STREAMS: usize = 32;
 /// Bytes before compression by which a node's traffic is judged. Pulses are a small part of them.
 const JUDGED_BYTES: f64 = 64_000.0;
-const TRAFFIC: [&str; 2] =
-    [r#"trine_peer_sent_bytes_total{zone="other"}"#, r#"trine_peer_sent_plain_bytes_total{zone="other"}"#];
+const TRAFFIC: [&str; 2] = ["trine_peer_sent_bytes_total", "trine_peer_sent_plain_bytes_total"];
 const BLOCKS: [&str; 4] = [
     r#"trine_store_new_blocks_total{origin="written"}"#,
     r#"trine_store_new_blocks_total{origin="fetched"}"#,
@@ -74,11 +73,13 @@ async fn rise<const N: usize>(
     .await
 }
 
-/// Waits until the traffic of each node has the effect of a value. A writer must run meanwhile.
-pub(crate) async fn until_applied(nodes: &[Http], value: &str) {
+/// Waits until the traffic of each node with a label `zone` has the effect of a value. A writer must run meanwhile.
+pub(crate) async fn until_applied(nodes: &[Http], zone: &str, value: &str) {
+    let series = TRAFFIC.map(|name| format!(r#"{name}{{zone="{zone}"}}"#));
+    let traffic = series.each_ref().map(String::as_str);
     until(&format!("the effect of {value}"), TIMEOUT, || async move {
-        let before = read(nodes, TRAFFIC).await;
-        let rises = rise(nodes, TRAFFIC, &before, |bytes| bytes[1] >= JUDGED_BYTES).await;
+        let before = read(nodes, traffic).await;
+        let rises = rise(nodes, traffic, &before, |bytes| bytes[1] >= JUDGED_BYTES).await;
         let has_effect = |bytes: &[f64; 2]| {
             let share = bytes[0] / bytes[1];
             if value == "plain" { share > 0.9 } else { share < 0.33 }
@@ -129,7 +130,7 @@ async fn the_traffic_between_zones_follows_its_setting_without_a_failed_write_or
     assert!(status == 400 && text.contains("plain, compressed, least"), "{status} {text}");
 
     // The default compresses, and followers fetch blocks.
-    under_writes(&nodes, until_applied(&nodes, "compressed")).await;
+    under_writes(&nodes, until_applied(&nodes, "other", "compressed")).await;
     assert!(blocks_asked_for(&cluster, &nodes).await > 0.0);
 
     let terms = read(&nodes, ["trine_raft_terms_total"]).await;
@@ -137,7 +138,7 @@ async fn the_traffic_between_zones_follows_its_setting_without_a_failed_write_or
         // Each change replaces the connections.
         for value in ["plain", "compressed", "plain", "least"].repeat(5) {
             set_traffic(&cluster, value).await;
-            until_applied(&nodes, value).await;
+            until_applied(&nodes, "other", value).await;
         }
     })
     .await;

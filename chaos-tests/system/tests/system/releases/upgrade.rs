@@ -186,9 +186,10 @@ async fn compression_between_zones_begins_with_finalising_and_fails_no_write() {
         nodes.replace(node, &today).await;
     }
     under_writes(&all, async {
-        until_applied(&all, "plain").await;
+        // Below level 4, a connection does not tell its zone.
+        until_applied(&all, "unknown", "plain").await;
         nodes.finalize(1).await;
-        until_applied(&all, "compressed").await;
+        until_applied(&all, "other", "compressed").await;
     })
     .await;
 }
