@@ -145,14 +145,17 @@ impl Stage {
 
     /// Writes with and without the survivor, takes the two disks away, and starts the survivor again.
     ///
-    /// Returns the beginning of the last writes that the survivor has, in Unix ms.
+    /// Returns the beginning of the last writes that the survivor knows to be committed, in Unix ms.
     async fn lose(&mut self) -> Result<i64> {
         let (through, admin) = (self.cluster.http(self.lost[0]), self.cluster.admin(self.lost[0]));
         self.writes.stage(through).await?;
         admin.flush().await?;
         let last_common_ms = now_ms();
-        self.writes.stage(through).await?;
-        self.cluster.wait_caught_up(self.survivor).await?;
+        // The plan names the last commit that the survivor has stored, and a commit reaches its disk only with later entries.
+        for _ in 0..2 {
+            self.writes.stage(through).await?;
+            self.cluster.wait_caught_up(self.survivor).await?;
+        }
         self.cluster.kill(self.survivor)?;
 
         self.writes.stage(through).await?;
