@@ -74,6 +74,16 @@ pub struct ListedBlocks {
     pub blocks: Vec<ListedBlock>,
 }
 
+impl ListedBlocks {
+    /// Whether the replica has not reached the seal or compaction that makes a block. Followers apply later than leaders.
+    pub(super) fn is_yet_to_make(&self, block: &BlockEntry) -> bool {
+        // The seal of one signal leaves the position where it is.
+        let reached = self.blocks.iter().map(|listed| listed.entry.made_at).fold(self.position, u64::max);
+        // A compaction that is applied and not carried out may wait for a damaged block for ever.
+        reached < block.made_at && (block.window_ms == 0 || self.compacted.is_some())
+    }
+}
+
 /// One of them.
 #[derive(Clone, Debug)]
 pub struct ListedBlock {

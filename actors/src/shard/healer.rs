@@ -238,7 +238,7 @@ impl Healer {
         let members = status.voters.values().chain(status.learners.values());
         let (mut reasons, mut hopeless) = (Vec::new(), true);
         for node in members.clone().filter(|node| **node != self.node) {
-            match self.fetch_named(*node, &entry.file, Some(entry.digest)).await {
+            match self.fetch_named(*node, &entry.file, Some(entry)).await {
                 Ok(()) => return Ok(format!("node {}", node.0)),
                 Err(failed) => {
                     hopeless &= failed.hopeless;
@@ -317,17 +317,20 @@ impl Healer {
         Err(reasons)
     }
 
-    /// Fetches a block by its name, with this digest if there is one, and puts it in.
-    async fn fetch_named(&self, node: NodeId, file: &str, digest: Option<u128>) -> Result<(), NotHealed> {
+    /// Fetches a block by its name, and puts it in. It must have the digest of `own`, if this replica has that block.
+    async fn fetch_named(&self, node: NodeId, file: &str, own: Option<&BlockEntry>) -> Result<(), NotHealed> {
         let later = |reason: String| NotHealed { reason, hopeless: false };
         let never = |reason: String| NotHealed { reason, hopeless: true };
         let listed = self.source.list_blocks(node, self.handle.shard).await.map_err(|e| later(e.to_string()))?;
+        if own.is_some_and(|own| listed.is_yet_to_make(own)) {
+            return Err(later("it has not written the block yet".into()));
+        }
         let there = listed.blocks.into_iter().find(|b| b.entry.file == file);
         let there = there.ok_or_else(|| never("it does not have the block".into()))?;
         if there.damaged || self.damaged_objects.has(&there.entry) {
             return Err(never("its copy is damaged too".into()));
         }
-        if let Some(digest) = digest.filter(|digest| there.entry.digest != *digest) {
+        if let Some(digest) = own.map(|own| own.digest).filter(|digest| there.entry.digest != *digest) {
             return Err(never(format!("its copy has digest {:032x}, not {digest:032x}", there.entry.digest)));
         }
         let (copy, theirs) = (self.dir.join(COPIES_DIR).join(file), there.entry);

@@ -262,3 +262,17 @@ async fn lost_replicas_and_damaged_blocks_do_not_wait_for_moves() {
     fetches.pay_sent(110_000).await;
     assert_eq!(started.elapsed().as_secs(), 2, "the source keeps to the rate, too");
 }
+
+#[test]
+fn a_follower_behind_a_seal_is_yet_to_make_its_block() {
+    let block = |made_at, window_ms| BlockEntry { made_at, window_ms, ..manifest(b"").blocks.remove(0) };
+    let at = |position, blocks: &[u64]| ListedBlocks {
+        position,
+        compacted: Some(0),
+        blocks: blocks.iter().map(|made_at| ListedBlock { entry: block(*made_at, 0), damaged: false }).collect(),
+    };
+    assert!(at(7, &[3]).is_yet_to_make(&block(8, 0)) && at(7, &[3]).is_yet_to_make(&block(8, 1000)));
+    assert!(!at(8, &[]).is_yet_to_make(&block(8, 0)), "it has sealed, and lacks the block");
+    assert!(!at(7, &[9]).is_yet_to_make(&block(8, 0)), "it has sealed one signal since");
+    assert!(!ListedBlocks { compacted: None, ..at(7, &[]) }.is_yet_to_make(&block(8, 1000)));
+}
