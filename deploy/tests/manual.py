@@ -205,6 +205,8 @@ def main() -> None:
     parser.add_argument("binary", type=pathlib.Path)
     parser.add_argument("page", type=pathlib.Path)
     options = parser.parse_args()
+    # A background job ignores SIGINT, and so would the programs that it starts. They are stopped by that signal.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     steps = steps_of(options.page)
     # After a failure, nodes still write into the folder. They end with the namespace.
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as name:
