@@ -70,10 +70,10 @@ impl Pipeline {
 impl Parser<'_> {
     /// `name` is a buffer.
     pub(in super::super) fn need(&self, key: &FieldKey, name: &mut String) -> Need {
-        let outermost = key.path().next();
+        let outermost = || key.path().next();
         let is_read = match self.step {
-            Step::JsonFields(fields) => fields.iter().any(|(_, path)| path.first_key() == outermost),
-            Step::LogfmtFields { fields, .. } => fields.iter().any(|(_, listed)| Some(listed.as_str()) == outermost),
+            Step::JsonFields(fields) => fields.iter().any(|(_, path)| path.first_key() == outermost()),
+            Step::LogfmtFields { fields, .. } => fields.iter().any(|(_, listed)| Some(listed.as_str()) == outermost()),
             _ => self.wanted.has(self.label_name(key, name)),
         };
         match self.step {
@@ -104,7 +104,10 @@ impl Parser<'_> {
     }
 
     /// The name that a parser without a list gives a field.
-    fn label_name<'n>(&self, key: &FieldKey, name: &'n mut String) -> &'n str {
+    fn label_name<'n>(&self, key: &'n FieldKey, name: &'n mut String) -> &'n str {
+        if let Some(word) = key.as_word() {
+            return word;
+        }
         name.clear();
         for part in key.path() {
             if !name.is_empty() {

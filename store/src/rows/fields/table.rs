@@ -42,6 +42,12 @@ impl FieldKey {
         self.path.split([char::from(NESTING)])
     }
 
+    /// The key, if it is not nested and has only letters and underscores. Parsers then take it as the label's name.
+    #[inline]
+    pub fn as_word(&self) -> Option<&str> {
+        self.path.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_').then_some(&self.path)
+    }
+
     /// Whether a column has the values. Otherwise only the lines have them.
     pub fn has_column(&self) -> bool {
         self.column.is_some()
