@@ -55,3 +55,21 @@ impl PeerPath {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn each_preface_of_the_format_is_read() {
+        for (bytes, path) in [
+            (b"PRI * HT", Some(PeerPath::Unknown)),
+            (b"TRINES1\n", Some(PeerPath::SameZone)),
+            (b"TRINEO1\n", Some(PeerPath::OtherZone)),
+            (b"TRINEZ1\n", Some(PeerPath::Compressed)),
+            (b"TRINEZ2\n", None),
+        ] {
+            assert_eq!(PeerPath::read(&mut BufReader::new(&bytes[..])).await.unwrap(), path);
+        }
+    }
+}
