@@ -29,7 +29,7 @@ pub(crate) fn routes() -> Router<Api> {
     Router::new().route(PATH, call::query(Family::Admin, "explain", route))
 }
 
-/// Finds the differences between a time range and its baseline. A request names exactly one subject.
+/// Says what changed between a time range and its baseline, and names suspects. A request names exactly one subject.
 #[utoipa::path(
     get,
     path = "/trine/v1/explain",
@@ -89,6 +89,7 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
     let request = Request {
         subject,
         times: times(call, usual)?,
+        now_ms: call.api.now_ms(),
         shards_deadline: Instant::now() + SHARDS_TIMEOUT,
         limits,
         guard,
@@ -101,7 +102,9 @@ pub(crate) async fn answer(call: &Call) -> Result<(Explanation, Completeness), A
         .unwrap_or_else(PoisonError::into_inner)
         .iter()
         .for_each(|text| completeness.note(text.clone()));
-    explanation.findings.iter_mut().filter(|_| !has_plots).for_each(|finding| finding.plot = None);
+    if !has_plots {
+        explanation.findings.iter_mut().chain(&mut explanation.verdict.changes).for_each(|finding| finding.plot = None);
+    }
     Ok((explanation, completeness))
 }
 

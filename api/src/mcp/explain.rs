@@ -1,6 +1,6 @@
 //! The tool for Explain.
 use serde_json::{Value, json};
-use trine_protocol::explain::{Figure, Finding, Signal};
+use trine_protocol::explain::{Figure, Finding, Signal, Suspect};
 
 use super::answer::{Answer, compact, labels, long_text, number, text, time_ms};
 use super::arguments::{Arguments, time_text};
@@ -30,6 +30,8 @@ pub(super) async fn explain(arguments: &Arguments<'_>) -> Result<Answer, ApiErro
         warnings.push("the subject has no data in this range; check its name with list-names".to_owned());
     }
     let mut answer = Answer::new(&warnings);
+    answer.set("verdict", json!({"state": found.verdict.state, "text": long_text(&found.verdict.text)}));
+    answer.set("suspects", found.suspects.iter().map(|one| suspect(one, &found.findings)).collect::<Value>());
     answer.set("start", time_ms(found.start_ms));
     answer.set("end", time_ms(found.end_ms));
     answer.set("baseline_start", time_ms(found.baseline_start_ms));
@@ -42,6 +44,18 @@ pub(super) async fn explain(arguments: &Arguments<'_>) -> Result<Answer, ApiErro
         items,
         "they are weaker, and limit sets their number",
     ))
+}
+
+/// It has the text of its best evidence, which the limit of findings may cut off.
+fn suspect(suspect: &Suspect, findings: &[Finding]) -> Value {
+    compact(json!({
+        "service": text(&suspect.service),
+        "reason": suspect.reason,
+        "weak": suspect.weak,
+        "path": suspect.path.iter().map(|service| text(service)).collect::<Value>(),
+        "evidence": suspect.evidence.first().and_then(|at| findings.get(*at)).map(|first| long_text(&first.text)),
+        "changes": suspect.changes.iter().map(|change| long_text(&change.text)).collect::<Value>(),
+    }))
 }
 
 fn finding(finding: &Finding) -> Value {

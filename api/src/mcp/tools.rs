@@ -208,7 +208,7 @@ pub(super) static TOOLS: [Tool; 14] = [
     },
     Tool {
         name: "explain",
-        description: "Ranks what differs from the time before in spans, logs and metrics, such as a failing pod or a new log pattern. Give one of service, alert, promql, logql and traceql. A finding is a difference, and need not be the cause.",
+        description: "Says what changed against the time before, and names up to three suspect services with evidence from spans, logs and metrics. Give one of service, alert, promql, logql and traceql. A finding is a difference, and need not be the cause.",
         parameters: &[
             Parameter("service", Text, "Name of a service."),
             Parameter("alert", Text, "Name of an alert."),

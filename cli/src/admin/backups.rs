@@ -289,7 +289,9 @@ async fn stop(client: &Client, path: &str, json: bool) -> Result<(), Error> {
         Some(schedule) => {
             format!("ended the schedule and the archive of raft logs; the backups stay in {}", schedule.to)
         }
-        None if remaining.is_some() || path.ends_with("/tier") => "the cluster had no schedule of this kind to end".to_owned(),
+        None if remaining.is_some() || path.ends_with("/tier") => {
+            "the cluster had no schedule of this kind to end".to_owned()
+        }
         None => "the cluster had no schedule; it archives no raft logs now".to_owned(),
     };
     if remaining.is_some() && remaining == folder {

@@ -1,6 +1,6 @@
 //! An explanation as text for a terminal. Stored values are escaped here.
 use console::style;
-use trine_protocol::explain::{Explanation, Finding};
+use trine_protocol::explain::{Explanation, Finding, Suspect};
 use trine_protocol::text::columns::printable;
 use trine_protocol::text::plural::counted;
 
@@ -24,8 +24,16 @@ impl Layout {
     /// The whole answer. It `is_complete` if all probes have finished on all shards.
     pub(super) fn text(&self, explanation: &Explanation, is_complete: bool) -> String {
         let mut parts = vec![head(explanation)];
-        let findings = explanation.findings.iter().enumerate();
-        parts.extend(findings.map(|(rank, finding)| self.finding(explanation, finding, rank)));
+        // A node of 0.3.0 gives no verdict.
+        if !explanation.verdict.text.is_empty() {
+            parts.push(self.verdict(explanation));
+        }
+        for (rank, finding) in explanation.findings.iter().enumerate() {
+            let mut suspects = explanation.suspects.iter().zip(1..);
+            let begins = suspects.find(|(suspect, _)| suspect.evidence.first() == Some(&rank));
+            parts.extend(begins.map(|(suspect, number)| self.suspect(suspect, number)));
+            parts.push(self.finding(explanation, finding, rank));
+        }
         if explanation.left_out > 0 {
             parts.push(format!("{} left out\n", counted(explanation.left_out, "weaker finding[s] [is|are]")));
         }
@@ -38,20 +46,52 @@ impl Layout {
         format!("{}\n{last}\n", parts.join("\n"))
     }
 
+    /// The verdict, with the names of the suspects.
+    fn verdict(&self, Explanation { verdict, suspects, .. }: &Explanation) -> String {
+        let mut text = row("verdict", style(printable(&verdict.text)).bold());
+        text.extend(verdict.changes.iter().map(|change| self.counts(change)));
+        let names = Vec::from_iter(suspects.iter().map(|suspect| format!("{}{}", suspect.service, doubt(suspect))));
+        if names.is_empty() { text } else { text + &row("suspects", style(printable(&names.join(", "))).bold()) }
+    }
+
+    fn suspect(&self, suspect: &Suspect, number: usize) -> String {
+        let title = printable(&format!("{}: {}{}", suspect.service, suspect.reason, doubt(suspect)));
+        let mut text = row(&format!("suspect {number}"), style(title).bold().underlined());
+        if suspect.path.len() > 1 {
+            text += &row("path", printable(&suspect.path.join(" → ")));
+        }
+        for change in &suspect.changes {
+            text += &(row("changed", printable(&change.text)) + &self.counts(change));
+        }
+        text
+    }
+
     fn finding(&self, explanation: &Explanation, finding: &Finding, rank: usize) -> String {
-        let quiet = |text: String| row("", style(text).dim());
         let mut text = row(finding.signal.name(), style(printable(&finding.text)).bold());
         if let Some(plot) = finding.plot.as_ref().filter(|_| rank < self.plots) {
             text += &strip::draw(plot, explanation.start_ms..=explanation.end_ms, &self.canvas);
         }
-        let Some(commands) = &self.commands else { return text + &quiet(printable(&finding.show.query)) };
-        text += &quiet(commands.show(finding.signal, &finding.show));
+        text + &if self.commands.is_some() { self.counts(finding) } else { quiet(printable(&finding.show.query)) }
+    }
+
+    /// The commands of a finding, if they are wanted.
+    fn counts(&self, finding: &Finding) -> String {
+        let Some(commands) = &self.commands else { return String::new() };
+        let mut text = quiet(commands.show(finding.signal, &finding.show));
         for figure in &finding.counts {
             text += &row("", format!("{}: {}", printable(&figure.name), figure.value));
             text += &quiet(format!("  {}", commands.count(finding.signal, &figure.query)));
         }
         text
     }
+}
+
+fn doubt(suspect: &Suspect) -> &'static str {
+    if suspect.weak { " (weak evidence)" } else { "" }
+}
+
+fn quiet(text: String) -> String {
+    row("", style(text).dim())
 }
 
 fn row(name: &str, content: impl std::fmt::Display) -> String {
@@ -81,7 +121,7 @@ pub(super) fn period(start_ms: i64, end_ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_protocol::explain::{Figure, Plot, Probe, Query, Signal};
+    use trine_protocol::explain::{Figure, Plot, Probe, Query, Signal, Verdict};
 
     use super::super::tests::flags;
     use super::*;
@@ -100,16 +140,27 @@ mod tests {
             counts: vec![Figure { name: stored(), value: 3.0, query }],
             plot: Some(Plot { title: stored(), start_ms: 0, step_ms: 1000, values: vec![Some(0.0), Some(3.0)] }),
         };
+        let suspect = Suspect {
+            service: stored(),
+            reason: "it is near a limit".to_owned(),
+            weak: true,
+            path: vec!["web".to_owned(), stored()],
+            evidence: vec![0],
+            changes: vec![finding.clone()],
+        };
         let explanation = Explanation {
+            verdict: Verdict { text: stored(), changes: vec![finding.clone()], ..Verdict::default() },
+            suspects: vec![suspect],
             services: vec![stored()],
             signals: vec![Signal::Logs],
             findings: vec![finding],
             left_out: 1,
             ..Explanation::default()
         };
-        for (commands, places) in [(None, 4), (Some(Commands::new(&flags("--service a").unwrap().node)), 6)] {
+        for (commands, places) in [(None, 9), (Some(Commands::new(&flags("--service a").unwrap().node)), 17)] {
             let text = Layout { canvas: Canvas::of_terminal(), plots: 1, commands }.text(&explanation, true);
             assert!(!text.contains("\u{1b}[2J") && !text.contains(['\u{202e}', '\r']), "{text:?}");
+            assert!(text.contains("it is near a limit (weak evidence)"), "{text}");
             assert!(text.matches("[2J").count() == places && text.contains("1 weaker finding is left out"), "{text}");
         }
     }

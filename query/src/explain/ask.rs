@@ -7,22 +7,27 @@ use futures::future::BoxFuture;
 use trine_store::index::Matcher;
 
 use super::Request;
+use super::counts::Share;
+use super::graph::Graph;
 use super::rank::Candidate;
 use super::report::{Figure, Label, Plot, Probe, Signal, Unfinished};
 use super::rows::{self, Rows};
 use super::steps::{Labels, Steps, Table, label};
 use super::times::{NS_PER_MS, Range, Times, duration};
+use super::verdict::Judgement;
 use crate::across::InnerLimits;
 use crate::error::{Error, Result};
 use crate::logql::{self, Direction, LogAnswer, LogQuery, LogValue, Patterns, SeriesLimit};
 use crate::memory::Charge;
 use crate::promql::{self, RangeQuery, TenantCensus};
 use crate::scatter::{Completeness, QueryContext, Scatter};
-use crate::traceql::{self, MetricsAnswer, MetricsRequest};
+use crate::traceql::{self, MetricsAnswer, MetricsRequest, SearchAnswer, SearchQuery, SearchRequest};
 
 /// Series of one query, and of all neighbours together.
 pub(super) const SERIES_MAX: usize = 10_000;
 pub(super) const TIMED_OUT: &str = "the time ran out; choose a shorter range or baseline";
+/// Spans of one trace that a search lists.
+pub(super) const SPANS_PER_TRACE_MAX: usize = 1000;
 /// Bytes of a label besides its texts.
 const LABEL_BYTES: usize = 80;
 
@@ -35,6 +40,10 @@ pub trait Guard: Sync {
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) candidates: Vec<Candidate>,
+    pub(super) judgement: Judgement,
+    pub(super) calls: Graph,
+    /// Services whose spans are slow only because their calls wait on the way.
+    pub(super) waiting: BTreeSet<String>,
     pub(super) signals: BTreeSet<Signal>,
     pub(super) unfinished: Vec<Unfinished>,
     pub(super) completeness: Completeness,
@@ -43,11 +52,18 @@ pub(super) struct Notes {
 
 pub(super) struct Asker<'a> {
     pub(super) times: Times,
+    pub(super) now_ms: i64,
     scatter: &'a Arc<dyn Scatter>,
     ctx: &'a QueryContext,
     limits: InnerLimits,
     guard: &'a dyn Guard,
     notes: Mutex<Notes>,
+}
+
+pub(super) struct Shares {
+    pub(super) now: Share,
+    pub(super) before: Share,
+    pub(super) counts: Vec<Figure>,
 }
 
 /// Series with a value for each step of one range.
@@ -57,6 +73,7 @@ impl<'a> Asker<'a> {
     pub(super) fn new(scatter: &'a Arc<dyn Scatter>, ctx: &'a QueryContext, request: &Request<'a>) -> Self {
         Self {
             times: request.times,
+            now_ms: request.now_ms,
             scatter,
             ctx,
             limits: request.limits,
@@ -78,6 +95,12 @@ impl<'a> Asker<'a> {
         if !unfinished.iter().any(|known| known.probe == probe) {
             unfinished.push(Unfinished { probe, reason: reason.to_owned() });
         }
+    }
+
+    /// Says that a probe has nothing to compare with.
+    pub(super) fn lack_baseline(&self, probe: Probe, reason: &str) {
+        self.leave_unfinished(probe, reason);
+        self.notes().judgement.gap.get_or_insert_with(|| reason.to_owned());
     }
 
     /// Runs work of some probes. Only errors that concern the whole request pass.
@@ -104,17 +127,14 @@ impl<'a> Asker<'a> {
         }
     }
 
+    pub(super) fn missing_shards(&self) -> Vec<u32> {
+        let notes = self.notes();
+        notes.completeness.shards.iter().filter(|s| s.error.is_some() && s.replica == 0).map(|s| s.shard).collect()
+    }
+
     /// The shards that have not been missing so far.
     fn scatter(&self) -> Arc<dyn Scatter> {
-        let missing: Vec<u32> = self
-            .notes()
-            .completeness
-            .shards
-            .iter()
-            .filter(|s| s.error.is_some() && s.replica == 0)
-            .map(|s| s.shard)
-            .collect();
-        self.scatter.without(&missing).unwrap_or_else(|| self.scatter.clone())
+        self.scatter.without(&self.missing_shards()).unwrap_or_else(|| self.scatter.clone())
     }
 
     fn heard(&self, completeness: &Completeness) {
@@ -124,6 +144,24 @@ impl<'a> Asker<'a> {
     /// Counts traces or lines.
     pub(super) async fn count(&self, name: &str, rows: &Rows, range: Range) -> Result<Figure> {
         self.figure(name, rows.signal, rows.count("", range.ms()), range).await
+    }
+
+    /// Counts all traces and some of them, in the range and in the baseline. `verb` describes those.
+    pub(super) async fn shares(&self, all: &Rows, some: &Rows, verb: &str) -> Result<Shares> {
+        let mut counts = Vec::new();
+        for (range, when) in [(self.times.now, ""), (self.times.before, " in the baseline")] {
+            counts.push(self.count(&format!("traces{when}"), all, range).await?);
+            counts.push(self.count(&format!("traces that {verb}{when}"), some, range).await?);
+        }
+        let [now, before] = [0, 2].map(|at| Share { part: counts[at + 1].value, whole: counts[at].value });
+        Ok(Shares { now, before, counts })
+    }
+
+    /// The value of one query in the baseline and in the range. `query` gets the length of each.
+    pub(super) async fn both(&self, name: &str, signal: Signal, query: impl Fn(i64) -> String) -> Result<[Figure; 2]> {
+        let Times { now, before, .. } = self.times;
+        let before = self.figure(&format!("{name} in the baseline"), signal, query(before.ms()), before).await?;
+        Ok([before, self.figure(name, signal, query(now.ms()), now).await?])
     }
 
     pub(super) async fn figure(&self, name: &str, signal: Signal, query: String, range: Range) -> Result<Figure> {
@@ -232,6 +270,14 @@ impl<'a> Asker<'a> {
         traceql::metrics(&self.scatter(), self.ctx, &request).await.inspect(|answer| self.heard(&answer.completeness))
     }
 
+    /// The newest traces of a range.
+    pub(super) async fn traces(&self, query: &str, range: Range, limit: usize) -> Result<SearchAnswer> {
+        self.guard.check(Signal::Spans, query, range).await?;
+        let (query, (start_ns, end_ns)) = (SearchQuery::TraceQl(query.to_owned()), range.ns());
+        let request = SearchRequest { query, start_ns, end_ns: end_ns - 1, limit, spans_per_set: SPANS_PER_TRACE_MAX };
+        traceql::search(&self.scatter(), self.ctx, &request).await.inspect(|answer| self.heard(&answer.completeness))
+    }
+
     /// The newest lines of a range.
     pub(super) async fn lines(&self, rows: &Rows, range: Range, limit: usize) -> Result<LogAnswer> {
         self.logs(&rows.text(), range, range.ns(), range.ms(), limit).await
@@ -306,8 +352,17 @@ impl<'a> Asker<'a> {
             .inspect(|census| self.heard(&census.completeness))
     }
 
-    /// Whether the tenant has any streams or series in the baseline. Without them, everything would seem new.
+    /// The names of the metrics that have some series in the range.
+    pub(super) async fn metric_names(&self, matchers: &[Matcher]) -> Result<BTreeSet<String>> {
+        let census = self.census(matchers, self.times.now, &["__name__".to_owned()]).await?;
+        Ok(census.labels.into_values().flatten().map(|(name, _)| name).collect())
+    }
+
+    /// Whether the tenant has any spans, streams or series in the baseline. Without them, everything would seem new.
     pub(super) async fn has_past(&self, signal: Signal) -> Result<bool> {
+        if signal == Signal::Spans {
+            return Ok(!self.traces("{}", self.times.before, 1).await?.traces.is_empty());
+        }
         Ok(!self.labels(signal, None, self.times.before).await?.is_empty())
     }
 

@@ -1,17 +1,18 @@
 //! The probe `breakdown`: regroups a sum by each label, to find the values that make up its change.
 mod term;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::term::{Term, terms};
 use super::ask::Asker;
 use super::counts::Share;
-use super::names::{SERVICE_LABELS, is_outcome, preference};
+use super::names::{SERVICE_LABELS, is_outcome, preference, service_of};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Label, Probe, Signal};
 use super::rows::{self, is_reserved, matchers_of};
 use super::shift::{LENIENT, SHORT_BASELINE, STRICT, has_baseline, has_changed, shift};
-use super::steps::{Labels, Steps, Table, best, mean, sum};
+use super::steps::{Labels, Steps, Table, best, get, mean, sum};
+use super::suspects::Evidence;
 use super::times::duration;
 use super::words;
 use crate::error::{Error, Result};
@@ -24,6 +25,7 @@ const LEAD_MIN: f64 = 0.2;
 const NAMING_SERIES_MAX: usize = 100;
 
 /// Series with common values. Without labels, it is the whole sum.
+#[derive(Clone)]
 struct Group {
     labels: Labels,
     steps: Steps,
@@ -86,29 +88,42 @@ pub(super) async fn probe(ask: &Asker<'_>, term: &Term, has_risen: bool) -> Resu
     };
     let (whole, mut groups) = regroup(ask, &table, &alive, share_of_series);
     if !has_baseline(&whole.steps) || !ask.has_past(Signal::Metrics).await? {
-        ask.leave_unfinished(Probe::Breakdown, SHORT_BASELINE);
+        ask.lack_baseline(Probe::Breakdown, SHORT_BASELINE);
         return Ok(table);
     }
     let has_shifted = has_risen || shift(&whole.steps, LENIENT).is_some();
     groups.retain(|group| has_shifted || shift(&group.steps, STRICT).is_some());
     let lead_min = 0.7 * groups.iter().map(|group| group.lead).fold(0.0, f64::max);
     let groups = best(groups.into_iter().filter(|group| group.lead >= lead_min), GROUPS_MAX, |group| group.lead);
+    if !has_risen {
+        ask.notes().judgement.compare("its value");
+    }
     if groups.is_empty() && !has_shifted {
         return Ok(table);
     }
-    let groups = if groups.is_empty() { vec![whole] } else { groups };
     let has_gaps = !term.is_rate() && table.values().flat_map(Steps::iter).any(|value| !value.is_finite());
-    let sum = Sum { term, within: &within, alive: &alive, has_gaps };
+    let sum = Sum { term, within: &within, alive: &alive, has_gaps, is_one: table.len() == 1 };
     let totals = sum.means(ask, &[], "the whole sum").await?;
+    if has_shifted && !has_risen {
+        let change = sum.finding(ask, whole.clone(), &totals).await?;
+        ask.notes().judgement.changes.extend(change);
+    }
+    let groups = if groups.is_empty() { vec![whole] } else { groups };
     for (at, group) in groups.into_iter().enumerate() {
-        let found = sum.finding(ask, group, &totals).await?;
-        ask.report(found.map(|finding| Candidate {
-            key: if finding.labels.is_empty() { finding.text.clone() } else { words::labels(&finding.labels) },
-            leads: at == 0,
-            ..Candidate::new(finding)
-        }));
+        let members = table.keys().filter(|labels| group.labels.iter().all(|label| labels.contains(label)));
+        let (services, lead) = (BTreeSet::from_iter(members.map(|labels| owner(labels))), group.lead);
+        let Some(finding) = sum.finding(ask, group, &totals).await? else { continue };
+        let key = if finding.labels.is_empty() { finding.text.clone() } else { words::labels(&finding.labels) };
+        let found = Candidate { key, leads: at == 0, ..Candidate::new(finding, Evidence::Series, lead) };
+        ask.report([services.into_iter().fold(found, Candidate::against)]);
     }
     Ok(table)
+}
+
+/// The service of a series. Those of containers have the job of their exporter.
+fn owner(labels: &[Label]) -> &str {
+    let is_exported = get(labels, "service_name").is_empty() && !get(labels, "container").is_empty();
+    if is_exported { get(labels, "container") } else { service_of(labels) }
 }
 
 fn change(steps: &Steps) -> f64 {
@@ -167,6 +182,8 @@ struct Sum<'a> {
     alive: &'a Steps,
     /// Whether a series may be NaN.
     has_gaps: bool,
+    /// Whether it has only one series.
+    is_one: bool,
 }
 
 impl Sum<'_> {
@@ -199,7 +216,8 @@ impl Sum<'_> {
         let counts: Vec<Figure> =
             own.into_iter().chain(totals.iter().filter(|total| total.value.is_finite()).cloned()).collect();
         let [Figure { value: before, .. }, Figure { value: now, .. }, ..] = counts[..] else { return Ok(None) };
-        let whole = self.text(&[]);
+        let series = self.term.text(self.within);
+        let whole = if self.is_one { series } else { format!("sum({series})") };
         let mut text =
             format!("{whole} {}", words::change(if whole.contains(" / ") { "" } else { &whole }, before, now));
         if !labels.is_empty() {

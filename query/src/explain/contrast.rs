@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::profile::Profile;
 use super::ask::Asker;
-use super::counts::{COUNT_MIN, Rise, Share, may_have_risen, rise, surprise};
-use super::names::{SERVICE_LABELS, has_word, is_outcome, is_place, preference};
+use super::counts::{COUNT_MIN, Rise, Share, is_enough, may_have_risen, rise, surprise};
+use super::names::{SERVICE_LABELS, has_word, is_opaque, is_outcome, is_place, preference};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Probe, Signal};
 use super::rows::{self, Rows, Term};
 use super::steps::{Steps, best, sum};
+use super::suspects::Evidence;
 use super::words;
 use crate::error::Result;
 
@@ -94,7 +95,7 @@ impl Comparison<'_> {
             return Ok(Vec::new());
         }
         let selected = ask.count(&self.words, self.selected, now).await?;
-        if selected.value < COUNT_MIN {
+        if !self.is_enough(selected.value) {
             return Ok(Vec::new());
         }
         let profile = Profile::of(ask, self.selected, now, &self.hits.now).await?;
@@ -118,14 +119,21 @@ impl Comparison<'_> {
         Ok(demote_parts(best(found, GROUPS_MAX, |candidate| candidate.finding.score)))
     }
 
+    /// Whether so many rows could be a finding.
+    fn is_enough(&self, rows: f64) -> bool {
+        rows >= COUNT_MIN || self.all.signal == Signal::Spans && is_enough(rows, 0.0, self.exposure, TESTS)
+    }
+
     fn needs_rise(&self) -> bool {
         self.role != Role::Selection && sum(&self.exposure.before) > 0.0
     }
 
     /// The values whose selected rows seem to have risen.
     async fn risen<'p>(&self, ask: &Asker<'_>, now: &'p Profile) -> Result<Vec<&'p Term>> {
+        // An estimate from a sample may be too low.
+        let is_frequent = |term: &Term| now.rows(term) >= 0.7 * COUNT_MIN || self.is_enough(now.rows(term));
         let mut terms: Vec<&Term> =
-            now.terms().filter(|term| now.rows(term) >= 0.7 * COUNT_MIN && !is_outcome(&term.label.name)).collect();
+            now.terms().filter(|term| is_frequent(term) && !is_outcome(&term.label.name)).collect();
         terms.retain(|term| term.is_valid(self.all.signal));
         if self.needs_rise() && rise(self.hits, self.exposure, 2.0, TESTS).is_none() {
             let before =
@@ -169,7 +177,8 @@ impl Comparison<'_> {
             .collect();
         for Group { terms, is_symptom, .. } in &mut groups {
             *is_symptom &= terms.iter().all(|term| term.label.name == line::WORD || !others.varies(term));
-            terms.sort_by_cached_key(|term| (preference(&term.label.name), !term.is_of_source));
+            let order = |term: &Term| (is_opaque(&term.label.value), preference(&term.label.name), !term.is_of_source);
+            terms.sort_by_cached_key(order);
             let mut values = BTreeSet::new();
             terms.retain(|term| values.len() < TERMS_MAX && values.insert(term.label.value.clone()));
         }
@@ -201,7 +210,7 @@ impl Comparison<'_> {
         let reference = ask.count("of those, with the value", &all, range).await?;
         let (own, others) = totals.shares(selected.value, reference.value);
         let lead = own.lead_over(others, totals.tests);
-        if selected.value < COUNT_MIN || lead <= 0.0 || own.value() - others.value() < DIFFERENCE_MIN {
+        if !self.is_enough(selected.value) || lead <= 0.0 || own.value() - others.value() < DIFFERENCE_MIN {
             return Ok(None);
         }
         let steps = ask.steps(&rows).await?;
@@ -248,7 +257,11 @@ impl Comparison<'_> {
             key,
             leads: weight > WEAK,
             needs_support: recurs && !is_local && self.needs_rise(),
-            ..Candidate::new(finding)
+            ..Candidate::new(
+                finding,
+                if signal == Signal::Spans { Evidence::Values } else { Evidence::Lines },
+                lead * weight,
+            )
         }))
     }
 }

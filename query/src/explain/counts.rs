@@ -1,7 +1,8 @@
 //! Statistics of counts: whether two shares differ, and whether a count has risen. Pure.
 use super::steps::{Steps, sum};
 
-/// Traces, lines or events that a finding needs.
+/// Lines, or events of a counter, that a finding needs. One request can cause several, so no test fits fewer.
+/// From so many traces on, the test of a rise also needs no exact form.
 pub(super) const COUNT_MIN: f64 = 10.0;
 /// Chance that any interval of one comparison is wrong.
 const CONTRAST_RISK: f64 = 0.05;
@@ -31,11 +32,41 @@ impl Share {
         (p + z * z / (2.0 * n) + z * (p * (1.0 - p) / n + z * z / (4.0 * n * n)).sqrt()) / (1.0 + z * z / n)
     }
 
+    /// The rows that are not in the part.
+    pub(super) fn rest(self) -> Self {
+        Self { part: (self.whole - self.part).max(0.0), ..self }
+    }
+
+    /// The chance of so large a part, if both shares were equal: Fisher's exact test, one-sided.
+    pub(super) fn chance_over(self, other: Self) -> f64 {
+        let (own, others) = (self.whole, other.whole);
+        let (first, parts) = (self.part.min(own), self.part.min(own) + other.part.min(others));
+        if self.value() <= other.value() {
+            return 1.0;
+        }
+        let mut term =
+            (ln_choose(own, first) + ln_choose(others, parts - first) - ln_choose(own + others, parts)).exp();
+        let (mut chance, mut part) = (0.0, first);
+        while term > chance * 1e-9 {
+            chance += term;
+            term *= (own - part) * (parts - part) / ((part + 1.0) * (others - parts + part + 1.0));
+            part += 1.0;
+        }
+        chance.min(1.0)
+    }
+
     /// The lower end of Newcombe's interval for `self - other`, as one of so many tests.
     pub(super) fn lead_over(self, other: Self, tests: usize) -> f64 {
         let z = quantile(CONTRAST_RISK, tests);
         self.value() - other.value() - (self.value() - self.end(-z)).hypot(other.end(z) - other.value())
     }
+}
+
+fn ln_choose(all: f64, chosen: f64) -> f64 {
+    // Stirling's series, which is good to three digits from 1 on.
+    let ln_factorial =
+        |n: f64| if n < 1.0 { 0.0 } else { n * n.ln() - n + (std::f64::consts::TAU * n).ln() / 2.0 + 1.0 / (12.0 * n) };
+    ln_factorial(all) - ln_factorial(chosen) - ln_factorial(all - chosen)
 }
 
 /// The value that a standard normal variable exceeds with a chance of `risk / tests` (Hastings' approximation).
@@ -56,10 +87,28 @@ pub(super) struct Rise {
     pub(super) recurs: bool,
 }
 
+/// Whether so many traces can be told from chance, if the baseline has `before` of them.
+pub(super) fn is_enough(now: f64, before: f64, exposure: &Steps, tests: usize) -> bool {
+    let share = |part: f64, all: &[f64]| Share { part, whole: sum(all).max(part) };
+    now >= COUNT_MIN
+        || share(now, &exposure.now).chance_over(share(before, &exposure.before)) < RISE_RISK / tests as f64
+}
+
+/// As [`rise`], for lines and for the events of counters.
+pub(super) fn rise_of_events(hits: &Steps, exposure: &Steps, factor: f64, tests: usize) -> Option<Rise> {
+    if sum(&hits.now) < COUNT_MIN { None } else { rise(hits, exposure, factor, tests) }
+}
+
+/// Whether a count is less than half of that in every equally long part of the baseline.
+pub(super) fn has_fallen(counts: &Steps) -> bool {
+    let (now, lowest) = (sum(&counts.now), counts.before.windows(counts.now.len()).map(sum).reduce(f64::min));
+    lowest.is_some_and(|lowest| 2.0 * now < lowest && surprise(now, lowest, 1.0) < -quantile(RISE_RISK, 1))
+}
+
 /// Tests whether `hits` per `exposure` exceed the baseline's by `factor`, and by more than its own ups and downs.
 pub(super) fn rise(hits: &Steps, exposure: &Steps, factor: f64, tests: usize) -> Option<Rise> {
     let now = Rate { hits: sum(&hits.now), exposure: sum(&exposure.now) };
-    if now.hits < COUNT_MIN || now.exposure <= 0.0 {
+    if now.exposure <= 0.0 || !is_enough(now.hits, sum(&hits.before), exposure, tests) {
         return None;
     }
     let steps = hits.before.iter().zip(&exposure.before).map(|(&hits, &exposure)| Rate { hits, exposure });
@@ -175,6 +224,27 @@ mod tests {
             |is_on: fn(usize) -> bool| rise_of(|at| if is_on(at) { 20.0 } else { 0.0 }).map(|rise| rise.recurs);
         assert_eq!([recurs(|at| at >= 60), recurs(|at| at >= 40)], [Some(false); 2]);
         assert_eq!([recurs(|at| at % 7 < 2), recurs(|_| true)], [Some(true), None]);
-        assert!(rise_of(|at| f64::from(at > 60)).is_none(), "nine are too few");
+    }
+
+    #[test]
+    fn a_few_traces_count_if_chance_cannot_explain_them() {
+        assert!(rise_of(|at| f64::from(at > 65)).is_some() && rise_of(|at| f64::from(at > 67)).is_none());
+        assert!(rise_of(|at| f64::from(at > 65 || at % 10 == 0)).is_none());
+    }
+
+    #[test]
+    fn the_exact_test_has_the_chances_of_the_tea_tasting() {
+        let chance =
+            |right: f64| Share { part: right, whole: 4.0 }.chance_over(Share { part: 4.0 - right, whole: 4.0 });
+        assert!((chance(4.0) * 70.0 - 1.0).abs() < 0.02 && (chance(3.0) * 70.0 / 17.0 - 1.0).abs() < 0.02);
+        assert_eq!(chance(2.0), 1.0);
+        assert!(Share { part: 5e5, whole: 1e6 }.chance_over(Share { part: 4e5, whole: 1e6 }) < 1e-12);
+    }
+
+    #[test]
+    fn a_count_has_fallen_only_below_all_of_its_baseline() {
+        let falls = |before: fn(usize) -> f64, now| has_fallen(&Steps { before: (0..60).map(before).collect(), now });
+        assert!(falls(|_| 20.0, vec![2.0; 10]) && !falls(|_| 20.0, vec![15.0; 10]));
+        assert!(!falls(|at| if at < 10 { 0.0 } else { 20.0 }, vec![0.0; 10]) && !falls(|_| 0.2, vec![0.0; 10]));
     }
 }

@@ -11,12 +11,13 @@ use trine_store::index::Matcher;
 
 use super::ask::Asker;
 use super::contrast::{Comparison, Role, TESTS};
-use super::counts::{COUNT_MIN, may_have_risen, rise, surprise};
+use super::counts::{COUNT_MIN, may_have_risen, rise_of_events, surprise};
 use super::rank::{Candidate, score};
 use super::report::{Figure, Finding, Probe, Signal};
 use super::rows::{self, Rows, one_of, selector};
-use super::scope::{SERVICES_MAX, Scope, host_labels};
+use super::scope::{Named, SERVICES_MAX, Scope, host_labels};
 use super::steps::{Labels, Steps, best, get, label, sum};
+use super::suspects::Evidence;
 use super::words;
 use crate::error::Result;
 use crate::logql::LogValue;
@@ -52,6 +53,10 @@ impl Streams {
         Rows::new(Signal::Logs, selector(&self.matchers))
     }
 
+    fn service(&self) -> &str {
+        self.labels.first().map_or("", |service| &service.value)
+    }
+
     fn of_whom(&self) -> String {
         self.labels.first().map(|service| format!(" of {}", words::name(&service.value))).unwrap_or_default()
     }
@@ -66,11 +71,12 @@ struct Suspects<'a> {
     hits: Steps,
 }
 
-pub(super) async fn probe(ask: &Asker<'_>, scope: &Scope) -> Result<()> {
+/// `labels` name the scope's services.
+pub(super) async fn probe(ask: &Asker<'_>, scope: &Scope, labels: &Named) -> Result<()> {
     let (matchers, service_label) = match &scope.lines {
         Some(lines) => (lines.matchers.clone(), "service_name".to_owned()),
         None => {
-            let mut named = scope.labels(ask, Signal::Logs).await?;
+            let mut named = labels.clone();
             if named.is_empty() {
                 named = host_labels(ask, Signal::Logs, &scope.hosts).await?;
             }
@@ -85,7 +91,7 @@ pub(super) async fn probe(ask: &Asker<'_>, scope: &Scope) -> Result<()> {
     ask.notes().signals.insert(Signal::Logs);
     let fields = ask.attempt(&[Probe::Fields], Box::pin(fields(ask, scope.lines.as_ref(), all, services)));
     if sum(&all.total.before) == 0.0 && !ask.has_past(Signal::Logs).await? {
-        ask.leave_unfinished(Probe::Patterns, "the baseline has no lines; choose another one");
+        ask.lack_baseline(Probe::Patterns, "the baseline has no lines; choose another one");
         return fields.await;
     }
     for streams in services {
@@ -105,13 +111,9 @@ fn silence(ask: &Asker<'_>, streams: &Streams) -> Option<Candidate> {
         .then(|| {
             let text = format!("the lines{} have stopped: {}", streams.of_whom(), words::lines(lines, ask.times));
             let (score, show) = (score(Probe::Patterns, 1.0), rows::query(streams.rows().text(), ask.times.before));
-            Candidate::new(Finding {
-                text,
-                score,
-                show,
-                labels: streams.labels.clone(),
-                ..more_lines(ask, Probe::Patterns, &streams.rows(), lines)
-            })
+            let counted = more_lines(ask, Probe::Patterns, &streams.rows(), lines);
+            let finding = Finding { text, score, show, labels: streams.labels.clone(), ..counted };
+            Candidate::new(finding, Evidence::Lines, 1.0).against(streams.service())
         })
 }
 
@@ -226,26 +228,23 @@ impl Suspects<'_> {
         let (words, exposure) = (format!("{noun}{}", streams.of_whom()), &streams.total);
         let found =
             Comparison { all, selected, hits, exposure, words: words.clone(), role: Role::Origin }.run(ask).await?;
-        let rose = |exposure: &Steps| rise(hits, exposure, 2.0, TESTS).filter(|rise| !rise.recurs);
+        let rose = |exposure: &Steps| rise_of_events(hits, exposure, 2.0, TESTS).filter(|rise| !rise.recurs);
         if found.is_empty()
             && let Some(rise) = rose(&exposure.lifetime()).and(rose(exposure))
         {
             let text = format!("more {words}: {}", words::lines(hits, ask.times));
             let score = score(Probe::Patterns, rise.strength) * 0.8;
-            ask.report([Candidate::new(Finding {
-                text,
-                score,
-                labels: streams.labels.clone(),
-                ..more_lines(ask, Probe::Fields, selected, hits)
-            })]);
+            let counted = more_lines(ask, Probe::Fields, selected, hits);
+            let finding = Finding { text, score, labels: streams.labels.clone(), ..counted };
+            ask.report([Candidate::new(finding, Evidence::Lines, 0.8 * rise.strength).against(streams.service())]);
         }
-        ask.report(found);
+        ask.report(found.into_iter().map(|found| found.against(streams.service())));
         Ok(())
     }
 }
 
 /// The counts and queries of a finding about more lines. The steps of lines add up exactly.
-fn more_lines(ask: &Asker<'_>, probe: Probe, lines: &Rows, steps: &Steps) -> Finding {
+pub(super) fn more_lines(ask: &Asker<'_>, probe: Probe, lines: &Rows, steps: &Steps) -> Finding {
     let counts = [("lines", ask.times.now, &steps.now), ("lines in the baseline", ask.times.before, &steps.before)];
     let counts = counts.map(|(name, range, steps)| Figure {
         name: name.to_owned(),

@@ -1,4 +1,6 @@
 //! Recognises services, places, outcomes and ids by the usual names of their labels.
+use super::report::Label;
+use super::steps::get;
 
 /// Labels of logs and metrics that name a service, the likeliest first.
 pub const SERVICE_LABELS: &[&str] =
@@ -33,6 +35,10 @@ const OUTCOMES: [&str; 22] = [
     "took",
 ];
 
+/// Words for failures in the names of metrics. The last two count only as values.
+pub(super) const ERROR_WORDS: [&str; 9] =
+    ["error", "errors", "failed", "failure", "failures", "timeout", "timeouts", "unavailable", "internal"];
+
 /// Whether a name has one of some words. Capitals and punctuation divide words.
 pub(super) fn has_word(name: &str, words: &[&str]) -> bool {
     let is_joined = |a: &u8, b: &u8| {
@@ -53,6 +59,33 @@ pub(super) fn is_host(name: &str) -> bool {
 pub(super) fn is_outcome(name: &str) -> bool {
     let is_code = name == "code" || has_word(name, &["code"]) && has_word(name, &["response", "http", "grpc", "exit"]);
     is_code || has_word(name, &OUTCOMES)
+}
+
+/// Whether a label of a counter marks the requests that failed.
+pub(super) fn is_failure(name: &str, value: &str) -> bool {
+    (value.len() == 3 && value.starts_with('5') || has_word(value, &ERROR_WORDS)) && is_outcome(name)
+}
+
+/// Whether a value is a UUID or a long hash, which people do not recognise.
+pub(super) fn is_opaque(value: &str) -> bool {
+    value.len() >= 32 && value.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
+}
+
+/// The service in a `job`, which OpenTelemetry writes as `namespace/service`.
+pub(super) fn without_namespace(job: &str) -> &str {
+    job.rsplit('/').next().unwrap_or(job)
+}
+
+/// The service of a series or stream, or "".
+pub(super) fn service_of(labels: &[Label]) -> &str {
+    let names = SERVICE_LABELS.iter().filter(|name| **name != "job").chain(&["job"]);
+    let service = names.map(|name| get(labels, name)).find(|value| !matches!(*value, "" | "unknown_service"));
+    service.map_or("", without_namespace)
+}
+
+/// The one of some services that the value of a label names.
+pub(super) fn service_named<'a>(services: &'a [String], value: &str) -> Option<&'a String> {
+    [value, without_namespace(value)].iter().find_map(|name| services.iter().find(|service| service == name))
 }
 
 /// Whether a value belongs to one request or one moment.

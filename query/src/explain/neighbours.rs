@@ -8,12 +8,13 @@ use trine_store::index::{MatchOp, Matcher};
 use self::metric::Metric;
 use super::ask::{Asker, SERIES_MAX};
 use super::breakdown;
+use super::names::service_named;
 use super::report::{Probe, Signal};
 use super::rows::{alternatives, matcher, one_of, selector};
-use super::scope::{Scope, host_labels};
+use super::scope::{Named, Scope, host_labels};
 use super::shift::{SHORT_BASELINE, has_baseline};
-use super::steps::best;
-use super::times::{Range, Times, duration};
+use super::steps::{best, get};
+use super::times::{Range, Times};
 use crate::error::Result;
 use crate::promql::parser::parse;
 
@@ -21,25 +22,29 @@ use crate::promql::parser::parse;
 const REPEATING: &str = "ALERTS.*|traces_spanmetrics_.*|traces_service_graph_.*|scrape_.*|.*_bucket|.*_created";
 /// Series that stay free for the suspected pods.
 const SUSPECT_SERIES: usize = SERIES_MAX / 5;
-/// Window of a rate. It has two samples at the usual scrape intervals.
-const WINDOW_MS_MIN: i64 = 120_000;
 const SUSPECTS_MAX: usize = 3;
 const FINDINGS_MAX: usize = 8;
 /// Counters of errors that are broken down.
 const ERRORS_MAX: usize = 2;
 
-#[derive(Default)]
-pub(super) struct Neighbours {
+pub(super) struct Neighbours<'a> {
+    scope: &'a Scope,
     /// Matchers that leave out all that has been read.
     unread: Vec<Matcher>,
     series: usize,
 }
 
-impl Neighbours {
-    pub(super) async fn of_scope(&mut self, ask: &Asker<'_>, scope: &Scope) -> Result<()> {
-        for (name, values) in scope.labels(ask, Signal::Metrics).await? {
-            self.read(ask, &name, &values, SERIES_MAX - SUSPECT_SERIES).await?;
+impl<'a> Neighbours<'a> {
+    pub(super) fn new(scope: &'a Scope) -> Self {
+        Self { scope, unread: Vec::new(), series: 0 }
+    }
+
+    /// `labels` name the scope's services.
+    pub(super) async fn of_scope(&mut self, ask: &Asker<'_>, labels: &Named) -> Result<()> {
+        for (name, values) in labels {
+            self.read(ask, name, values, SERIES_MAX - SUSPECT_SERIES).await?;
         }
+        let scope = self.scope;
         self.of_hosts(ask, &scope.hosts).await
     }
 
@@ -104,21 +109,22 @@ impl Neighbours {
         let [now, before] = [now, before].map(|range| Range { start_ms: range.start_ms - step_ms, ..range });
         let table = ask.table_over(Signal::Metrics, &selector(&matchers), Times { now, before, step_ms }).await?;
         if is_first && !table.values().any(has_baseline) {
-            ask.leave_unfinished(Probe::Neighbours, SHORT_BASELINE);
+            ask.lack_baseline(Probe::Neighbours, SHORT_BASELINE);
         }
-        report(ask, &Metric::all(table), &own).await
+        report(ask, self.scope, &Metric::all(table), &own).await
     }
 }
 
-async fn report(ask: &Asker<'_>, metrics: &[Metric], own: &Matcher) -> Result<()> {
+async fn report(ask: &Asker<'_>, scope: &Scope, metrics: &[Metric], own: &Matcher) -> Result<()> {
     let shifted: Vec<_> = metrics.iter().filter_map(Metric::shifted).collect();
     for shifted in best(shifted, FINDINGS_MAX, |shifted| shifted.strength) {
-        ask.report(shifted.finding(ask).await?);
+        let service = service_named(&scope.services, get(shifted.own, &own.name)).map_or("", String::as_str);
+        ask.report(shifted.finding(ask).await?.map(|found| found.against(service)));
     }
     let errors: Vec<_> = metrics.iter().filter_map(|metric| metric.risen_errors(ask.times)).collect();
     for (mut matchers, _) in best(errors, ERRORS_MAX, |(_, rise)| rise.z) {
         matchers.push(own.clone());
-        let query = format!("rate({}[{}])", selector(&matchers), duration(ask.times.step_ms.max(WINDOW_MS_MIN)));
+        let query = format!("rate({}[{}])", selector(&matchers), ask.times.window());
         for term in breakdown::terms(&parse(&query)?, &[])? {
             breakdown::probe(ask, &term, true).await?;
         }

@@ -1,8 +1,9 @@
-//! The order of findings. Pure.
+//! The order of the findings about one suspect. Pure.
 use std::collections::BTreeSet;
 
 use super::names::is_place;
 use super::report::{Finding, Probe};
+use super::suspects::{Blame, Evidence};
 
 /// Share of the distance to 1 that a score gains for each further signal that names its pod, version or node.
 const AGREEMENT: f64 = 0.4;
@@ -20,18 +21,26 @@ pub(super) struct Candidate {
     pub(super) leads: bool,
     /// Whether it counts only if another finding names the same place.
     pub(super) needs_support: bool,
+    pub(super) blame: Blame,
 }
 
 impl Candidate {
-    pub(super) fn new(finding: Finding) -> Self {
-        Self { key: finding.show.query.clone(), finding, leads: true, needs_support: false }
+    /// `size` is the size of the effect, from 0 to 1. Without [`Self::against`], the labels must name the service.
+    pub(super) fn new(finding: Finding, evidence: Evidence, size: f64) -> Self {
+        let blame = Blame { evidence, size, services: Vec::new() };
+        Self { key: finding.show.query.clone(), finding, leads: true, needs_support: false, blame }
+    }
+
+    pub(super) fn against(mut self, service: &str) -> Self {
+        self.blame.services.extend((!service.is_empty()).then(|| service.to_owned()));
+        self
     }
 
     pub(super) fn places(&self) -> impl Iterator<Item = &str> {
         self.finding.labels.iter().filter(|label| self.leads && is_place(&label.name)).map(|label| label.value.as_str())
     }
 
-    fn agrees_with(&self, other: &Self) -> bool {
+    pub(super) fn agrees_with(&self, other: &Self) -> bool {
         self.places().any(|own| other.places().any(|place| place == own))
     }
 }
@@ -48,7 +57,7 @@ pub(super) fn score(probe: Probe, strength: f64) -> f64 {
     min + (max - min) * strength.clamp(0.0, 1.0)
 }
 
-pub(super) fn rank(all: Vec<Candidate>) -> Vec<Finding> {
+pub(super) fn rank(all: Vec<Candidate>) -> Vec<Candidate> {
     let mut left = Vec::new();
     for own in &all {
         let agreeing = || all.iter().filter(|other| own.agrees_with(other));
@@ -65,12 +74,15 @@ pub(super) fn rank(all: Vec<Candidate>) -> Vec<Finding> {
         left.sort_by(|a, b| {
             a.finding.score.total_cmp(&b.finding.score).then_with(|| b.finding.text.cmp(&a.finding.text))
         });
-        let Some(Candidate { finding, key, .. }) = left.pop() else { return ranked };
-        left.retain(|other| other.finding.probe != finding.probe || other.key != key);
+        let Some(first) = left.pop() else { return ranked };
+        let finding = &first.finding;
+        let is_equal = |other: &Candidate| other.finding.probe == finding.probe && other.key == first.key;
+        // An equal finding of another service is evidence against that one.
+        left.retain(|other| !is_equal(other) || other.blame.services != first.blame.services);
         for other in left.iter_mut().map(|other| &mut other.finding).filter(|other| other.signal == finding.signal) {
             other.score *= if other.probe == finding.probe { SAME_PROBE } else { SAME_SIGNAL };
         }
-        ranked.push(finding);
+        ranked.push(first);
     }
 }
 
@@ -83,7 +95,8 @@ mod tests {
     fn candidate(signal: Signal, probe: Probe, (name, value): (&str, &str), score: f64) -> Candidate {
         let show = Query { query: value.to_owned(), start_ms: 0, end_ms: 1 };
         let (text, labels) = (name.to_owned(), vec![label(name, value)]);
-        Candidate::new(Finding { signal, probe, text, score, labels, show, counts: Vec::new(), plot: None })
+        let finding = Finding { signal, probe, text, score, labels, show, counts: Vec::new(), plot: None };
+        Candidate::new(finding, Evidence::Values, 1.0)
     }
 
     #[test]
@@ -97,7 +110,7 @@ mod tests {
             burst(("pod", "a")),
             burst(("host", "b")),
         ];
-        let texts: Vec<String> = rank(all).into_iter().map(|finding| finding.text).collect();
+        let texts: Vec<String> = rank(all).into_iter().map(|candidate| candidate.finding.text).collect();
         assert_eq!(texts, ["k8s.pod.name", "pod", "route"]);
     }
 }

@@ -13,12 +13,55 @@ pub struct Explanation {
     pub services: Vec<String>,
     /// Signals in which the subject has data. With none, its name, the tenant or the time is probably wrong.
     pub signals: Vec<Signal>,
-    /// Best first. With none, nothing stands out.
+    /// What changed for the subject itself. Release 0.3.0 sends none.
+    #[serde(default)]
+    pub verdict: Verdict,
+    /// At most three services, the likeliest first.
+    #[serde(default)]
+    pub suspects: Vec<Suspect>,
+    /// In the order of their suspects. With none, nothing stands out.
     pub findings: Vec<Finding>,
     /// Number of further, weaker findings.
     pub left_out: usize,
     /// Probes that did not look at all their data.
     pub unfinished: Vec<Unfinished>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ExplainVerdict)]
+pub struct Verdict {
+    pub state: Outcome,
+    /// Says what changed, or what was compared, or why Explain cannot judge.
+    pub text: String,
+    /// The changes of the subject, with their counts.
+    pub changes: Vec<Finding>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = ExplainOutcome)]
+pub enum Outcome {
+    Changed,
+    Unchanged,
+    /// Data is missing, or there are too few requests.
+    #[default]
+    Unknown,
+}
+
+/// A service in which the trouble may begin.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Suspect {
+    pub service: String,
+    /// The kind of its best evidence, in a few words.
+    pub reason: String,
+    /// Whether its evidence often occurs without a fault, or in a service that only passes a fault on.
+    pub weak: bool,
+    /// The services from the subject to the suspect. It has only the suspect if no calls are known between them.
+    pub path: Vec<String>,
+    /// Positions of its evidence in `findings`, from 0.
+    pub evidence: Vec<usize>,
+    /// New versions, restarts and Kubernetes events, in the range or shortly before it.
+    pub changes: Vec<Finding>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
@@ -39,7 +82,7 @@ impl Signal {
     }
 }
 
-/// One way to look for differences.
+/// One way to look for differences. Clients of 0.3.0 refuse other values, so new checks take one of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Probe {

@@ -9,6 +9,7 @@ use super::steps::label;
 use super::times::{Range, duration};
 use crate::error::{Error, Result};
 use crate::logql;
+use crate::traceql::SpanHit;
 use crate::traceql::ast::{AttributeScope, Field, Kind, Static};
 
 pub(super) const SERVICE: &str = "resource.service.name";
@@ -44,6 +45,11 @@ impl Rows {
             rows.parts.push(part.to_owned());
         }
         rows
+    }
+
+    /// The spans of `other` in a structural relation to these, such as `>>`.
+    pub(super) fn related(&self, relation: &str, other: &Self) -> Self {
+        Self::new(Signal::Spans, format!("{} {relation} {}", self.text(), other.text()))
     }
 
     pub(super) fn with(&self, term: &Term) -> Self {
@@ -158,6 +164,14 @@ impl Term {
 /// Whether a name may have a meaning in a query. Under `__logql__`, a stored value would run as a filter across signals.
 pub(super) fn is_reserved(name: &str) -> bool {
     name.starts_with("__") && name.ends_with("__")
+}
+
+/// A text that a search shows on a span, or "".
+pub(super) fn attribute<'a>(span: &'a SpanHit, name: &str) -> &'a str {
+    match span.attrs.iter().find(|(known, _)| known == name) {
+        Some((_, Value::Str(text))) => text,
+        _ => "",
+    }
 }
 
 pub(super) fn text_of(value: &Value) -> String {

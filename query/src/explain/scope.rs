@@ -2,12 +2,12 @@
 use trine_store::model::labels::is_label_name;
 
 use super::ask::{Asker, TIMED_OUT};
-use super::breakdown;
-use super::names::{SERVICE_LABELS, has_word, is_host, preference};
+use super::names::{SERVICE_LABELS, has_word, is_host, preference, service_named, service_of};
 use super::report::{Label, Probe, Signal};
 use super::rows::{Rows, SERVICE, is_reserved, matchers_of};
 use super::steps::{Labels, best, get};
 use super::times::Range;
+use super::{breakdown, verdict, walk};
 use crate::error::{Error, Result};
 use crate::logql::ast::{LogExpr, Stage};
 use crate::traceql::ast::{Body, MetricsExpr};
@@ -29,12 +29,16 @@ pub enum Subject {
 }
 
 /// Labels, each with some of its values.
-type Named = Vec<(String, Vec<String>)>;
+pub(super) type Named = Vec<(String, Vec<String>)>;
 
 #[derive(Default)]
 pub(super) struct Scope {
     /// Those of the subject come first.
     pub(super) services: Vec<String>,
+    /// Number of the subject's own services.
+    own: usize,
+    /// Whether the subject is a service, and no query.
+    pub(super) is_service: bool,
     /// Pods and hosts that the subject's series name.
     pub(super) hosts: Vec<String>,
     pub(super) spans: Option<Rows>,
@@ -59,9 +63,14 @@ impl Scope {
             }
             ended => ended?,
         }
+        scope.own = scope.services.len();
         if !scope.services.is_empty() {
             let traces = format!("{} && {{}}", Rows::of_services(&scope.services).text());
-            let more = ask.attempt(&[Probe::Attributes, Probe::Origin], Box::pin(services_of(ask, &traces))).await?;
+            let probes = [Probe::Attributes, Probe::Origin];
+            let mut more = ask.attempt(&probes, Box::pin(services_of(ask, &traces))).await?;
+            if more.is_empty() {
+                more = ask.attempt(&[Probe::Origin], Box::pin(walk::services_below(ask, scope.own()))).await?;
+            }
             more.iter().for_each(|service| add(&mut scope.services, service, SERVICES_MAX));
             if more.len() > SERVICES_MAX {
                 ask.leave_unfinished(
@@ -73,19 +82,29 @@ impl Scope {
         Ok(scope)
     }
 
+    pub(super) fn own(&self) -> &[String] {
+        &self.services[..self.own]
+    }
+
     async fn of_subject(&mut self, ask: &Asker<'_>, subject: &Subject) -> Result<()> {
         match subject {
-            Subject::Service(name) => self.services.push(name.clone()),
+            Subject::Service(name) => (self.services, self.is_service) = (vec![name.clone()], true),
             Subject::PromQl(query, labels) => {
                 let terms = breakdown::terms(&promql::parser::parse(query)?, labels)?;
                 let series = breakdown::of_subject(ask, &terms).await?;
                 self.name_after(&[series, vec![labels.clone()]].concat());
             }
-            Subject::LogQl(query, labels) => self.of_lines(ask, lines_of(query, labels)?).await?,
+            Subject::LogQl(query, labels) => {
+                let lines = lines_of(query, labels)?;
+                let rows = Rows::new(Signal::Logs, lines.to_string());
+                self.of_lines(ask, lines).await?;
+                ask.attempt(&[Probe::Fields], Box::pin(verdict::of_selection(ask, &rows))).await?;
+            }
             Subject::TraceQl(query) => {
                 let spans = spans_of(query)?;
                 self.services = services_of(ask, &spans.text()).await?;
                 self.services.truncate(OWN_MAX);
+                ask.attempt(&[Probe::Attributes], Box::pin(verdict::of_selection(ask, &spans))).await?;
                 self.spans = Some(spans);
             }
         }
@@ -109,9 +128,7 @@ impl Scope {
         for labels in series {
             // The job and the service are often those of an exporter for the whole cluster.
             add(&mut self.services, get(labels, "container"), OWN_MAX);
-            let names = SERVICE_LABELS.iter().filter(|name| **name != "job").chain(&["job"]);
-            let service = names.map(|name| get(labels, name)).find(|value| !matches!(*value, "" | "unknown_service"));
-            add(&mut self.services, service.map_or("", without_namespace), OWN_MAX);
+            add(&mut self.services, service_of(labels), OWN_MAX);
             let hosts = labels.iter().filter(|label| is_host(&label.name));
             add(
                 &mut self.hosts,
@@ -140,9 +157,7 @@ impl Scope {
                 break;
             }
             let mut values = ask.labels(signal, Some(&name), range).await?;
-            values.retain(|value| {
-                self.services.iter().any(|service| service == value || service == without_namespace(value))
-            });
+            values.retain(|value| service_named(&self.services, value).is_some());
             if !values.is_empty() {
                 found.push((name, values));
             }
@@ -176,10 +191,6 @@ fn add(names: &mut Vec<String>, name: &str, max: usize) {
     if !name.is_empty() && names.len() < max && !names.iter().any(|known| known == name) {
         names.push(name.to_owned());
     }
-}
-
-fn without_namespace(job: &str) -> &str {
-    job.rsplit('/').next().unwrap_or(job)
 }
 
 /// The services of some spans, the busiest first.

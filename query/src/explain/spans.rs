@@ -7,15 +7,19 @@ use std::collections::BTreeSet;
 
 use trine_store::model::Value;
 
-use self::operations::{Operation, Operations};
-use super::ask::Asker;
+pub(super) use self::operations::Operation;
+use self::operations::Operations;
+use super::ask::{Asker, Shares};
 use super::contrast::{Comparison, FACTOR, Role, TESTS};
-use super::counts::{COUNT_MIN, rise, surprise};
-use super::report::{Probe, Signal};
-use super::rows::Rows;
+use super::counts::{is_enough, rise, surprise};
+use super::rank::Candidate;
+use super::report::{Finding, Probe, Signal};
+use super::rows::{self, Rows};
 use super::scope::Scope;
 use super::steps::{Steps, best, sum};
-use super::words;
+use super::suspects::Evidence;
+use super::times::duration;
+use super::{verdict, words};
 use crate::error::Result;
 
 /// Services or operations whose spans are compared, for each kind of trouble.
@@ -33,6 +37,9 @@ struct Trouble {
     /// Such as "failed" or "took over 270ms".
     verb: String,
     hits: Steps,
+    evidence: Evidence,
+    /// How much it can matter to the subject, from 0 to 1.
+    size: f64,
 }
 
 impl Trouble {
@@ -41,24 +48,57 @@ impl Trouble {
     }
 }
 
+/// Reports the first trouble of the subject's service that has risen, for the verdict.
+async fn judge(ask: &Asker<'_>, scope: &Scope, operations: &Operations, troubles: &[Trouble]) -> Result<()> {
+    let is_of_subject = |trouble: &&Trouble| scope.is_service && trouble.operation.service == scope.services[0];
+    let has_risen =
+        |trouble: &&Trouble| rise(&trouble.hits, operations.spans(&trouble.operation), FACTOR, TESTS).is_some();
+    let Some(trouble) = troubles.iter().filter(is_of_subject).find(has_risen) else { return Ok(()) };
+    let (Trouble { operation, verb, .. }, rows) = (trouble, trouble.rows());
+    let Shares { now, before, counts } = ask.shares(&trouble.all, &rows, verb).await?;
+    let text = format!(
+        "{} of the {} traces of {operation} {verb}, against {} in the baseline",
+        words::percent(now),
+        now.whole,
+        words::percent(before)
+    );
+    let change = Finding {
+        signal: Signal::Spans,
+        probe: Probe::Origin,
+        text,
+        score: 0.0,
+        labels: Vec::new(),
+        show: rows::query(rows.text(), ask.times.now),
+        counts,
+        plot: Some(trouble.hits.plot(ask.times, format!("traces that {verb}, per {}", duration(ask.times.step_ms)))),
+    };
+    ask.notes().judgement.changes.extend((now.value() > before.value()).then_some(change));
+    Ok(())
+}
+
 pub(super) async fn probe(ask: &Asker<'_>, scope: &Scope) -> Result<()> {
     let Some(operations) = &Operations::read(ask, &scope.services).await? else { return Ok(()) };
     ask.notes().signals.insert(Signal::Spans);
     if sum(&operations.total.before) == 0.0 {
-        ask.leave_unfinished(Probe::Origin, "the baseline has no spans; choose another one");
+        ask.lack_baseline(Probe::Origin, "the baseline has no spans; choose another one");
     }
     if let Some(selected) = &scope.spans {
         of_selection(ask, operations, selected).await?;
     }
-    of_failures(ask, operations).await?;
-    let slow = slow::find(ask, operations).await?;
+    of_failures(ask, scope, operations).await?;
+    let slow = slow::find(ask, operations, &scope.services[0]).await?;
+    judge(ask, scope, operations, &slow).await?;
     if !slow.is_empty() {
         let any: Vec<String> = slow.iter().map(|trouble| format!("({})", trouble.rows().conditions())).collect();
         let any = format!("({})", any.join(" || "));
         let origins = origin::probe(ask, operations, (&any, "slow requests"), &slow).await?;
         compare(ask, operations, slow, &origins).await?;
     }
-    of_traffic(ask, operations, &Operation::whole(&scope.services[0])).await
+    let subject = Operation::whole(&scope.services[0]);
+    if scope.is_service {
+        verdict::of_requests(ask, &subject.rows(), operations.spans(&subject)).await?;
+    }
+    of_traffic(ask, operations, &subject).await
 }
 
 async fn of_selection(ask: &Asker<'_>, operations: &Operations, selected: &Rows) -> Result<()> {
@@ -67,7 +107,8 @@ async fn of_selection(ask: &Asker<'_>, operations: &Operations, selected: &Rows)
     for (service, hits) in best(services, COMPARISONS_MAX, |(_, hits)| sum(&hits.now)) {
         let (all, words) = (&service.rows(), format!("selected traces of {service}"));
         let (selected, exposure) = (&selected.and(&all.conditions()), operations.spans(service));
-        ask.report(Comparison { all, selected, hits, exposure, words, role: Role::Selection }.run(ask).await?);
+        let found = Comparison { all, selected, hits, exposure, words, role: Role::Selection }.run(ask).await?;
+        ask.report(found.into_iter().map(|found| found.against(&service.service)));
     }
     Ok(())
 }
@@ -89,7 +130,7 @@ async fn failure(ask: &Asker<'_>, operations: &Operations) -> Result<String> {
     Ok(if unmarked.is_empty() { FAILED.to_owned() } else { format!("({FAILED}{unmarked})") })
 }
 
-async fn of_failures(ask: &Asker<'_>, operations: &Operations) -> Result<()> {
+async fn of_failures(ask: &Asker<'_>, scope: &Scope, operations: &Operations) -> Result<()> {
     let condition = failure(ask, operations).await?;
     let counts = operations.count(ask, &operations.rows.and(&condition)).await?;
     let has_risen = |operation: &Operation| rise(&counts[operation], operations.spans(operation), 2.0, TESTS).is_some();
@@ -97,19 +138,23 @@ async fn of_failures(ask: &Asker<'_>, operations: &Operations) -> Result<()> {
     let is_hidden = |operation: &Operation| has_risen(operation) && !has_risen(&Operation::whole(&operation.service));
     let mut failed = Vec::new();
     for (operation, hits) in &counts {
-        if sum(&hits.now) >= COUNT_MIN && (operation.name.is_none() || is_hidden(operation)) {
+        let is_frequent = is_enough(sum(&hits.now), sum(&hits.before), operations.spans(operation), TESTS);
+        if is_frequent && (operation.name.is_none() || is_hidden(operation)) {
             failed.push(Trouble {
                 operation: operation.clone(),
                 all: operation.rows(),
                 condition: condition.clone(),
                 verb: "failed".to_owned(),
                 hits: hits.clone(),
+                evidence: Evidence::Failures,
+                size: 1.0,
             });
         }
     }
     if failed.is_empty() {
         return Ok(());
     }
+    judge(ask, scope, operations, &failed).await?;
     let origins = origin::probe(ask, operations, (&condition, "failures"), &failed).await?;
     compare(ask, operations, failed, &origins).await
 }
@@ -127,7 +172,16 @@ async fn compare(ask: &Asker<'_>, operations: &Operations, troubles: Vec<Trouble
         let (all, selected, exposure) = (&trouble.all, &trouble.rows(), operations.spans(operation));
         let role = if origins.is_empty() || is_origin(trouble) { Role::Origin } else { Role::Caller };
         let words = format!("traces that {verb} in {operation}");
-        ask.report(Comparison { all, selected, hits, exposure, words, role }.run(ask).await?);
+        let mut found = Comparison { all, selected, hits, exposure, words, role }.run(ask).await?;
+        for Candidate { blame, .. } in &mut found {
+            blame.size *= trouble.size;
+            blame.evidence = match role {
+                Role::Caller => Evidence::Symptom,
+                _ if trouble.evidence == Evidence::Slowness => Evidence::Slowness,
+                _ => Evidence::Values,
+            };
+        }
+        ask.report(found.into_iter().map(|found| found.against(&operation.service)));
     }
     // Services with one pod each may share a node.
     let several: Vec<&Trouble> = troubles.iter().filter(|trouble| is_origin(trouble)).collect();
@@ -144,7 +198,12 @@ async fn compare(ask: &Asker<'_>, operations: &Operations, troubles: Vec<Trouble
             if several[0].verb == "failed" { "failed" } else { "were slow" },
             names.join(" or ")
         );
-        ask.report(Comparison { all, selected, hits, exposure, words, role: Role::Several }.run(ask).await?);
+        let mut found = Comparison { all, selected, hits, exposure, words, role: Role::Several }.run(ask).await?;
+        let services = Vec::from_iter(several.iter().map(|trouble| trouble.operation.service.clone()));
+        for Candidate { blame, .. } in &mut found {
+            (blame.services, blame.evidence) = (services.clone(), several[0].evidence);
+        }
+        ask.report(found);
     }
     Ok(())
 }
@@ -154,7 +213,8 @@ async fn of_traffic(ask: &Asker<'_>, operations: &Operations, service: &Operatio
     let (all, hits) = (&service.rows(), operations.spans(service));
     if rise(hits, &hits.lifetime(), FACTOR, TESTS).is_some_and(|rise| !rise.recurs) {
         let words = format!("traces of {service}");
-        ask.report(Comparison { all, selected: all, hits, exposure: hits, words, role: Role::Origin }.run(ask).await?);
+        let found = Comparison { all, selected: all, hits, exposure: hits, words, role: Role::Origin }.run(ask).await?;
+        ask.report(found.into_iter().map(|found| found.against(&service.service)));
     }
     Ok(())
 }

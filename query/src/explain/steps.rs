@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use super::report::{Label, Plot};
-use super::times::Times;
+use super::times::{NS_PER_MS, Times};
 
 pub(super) type Labels = Vec<Label>;
 pub(super) type Table = BTreeMap<Labels, Steps>;
@@ -27,6 +27,14 @@ impl Steps {
             pairs.filter(|(_, value)| value.is_finite()).for_each(|(sum, value)| *sum += value);
         }
         total
+    }
+
+    /// Adds to the step of a time, if it has one.
+    pub(super) fn add(&mut self, times: Times, time_ns: i64, value: f64) {
+        for (range, steps) in [(times.before, &mut self.before), (times.now, &mut self.now)] {
+            let at = usize::try_from(time_ns.saturating_sub(range.ns().0).div_euclid(times.step_ms * NS_PER_MS));
+            at.ok().and_then(|at| steps.get_mut(at)).into_iter().for_each(|step| *step += value);
+        }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = f64> {
@@ -66,6 +74,13 @@ pub(super) fn sum(values: &[f64]) -> f64 {
 /// NaN without values.
 pub(super) fn mean(values: &[f64]) -> f64 {
     sum(values) / present(values).count() as f64
+}
+
+/// The value below which a share of the values lies. NaN without values.
+pub(super) fn quantile(values: &[f64], share: f64) -> f64 {
+    let mut sorted: Vec<f64> = present(values).collect();
+    sorted.sort_by(f64::total_cmp);
+    sorted.get(((share * sorted.len() as f64) as usize).min(sorted.len().saturating_sub(1))).map_or(f64::NAN, |at| *at)
 }
 
 pub(super) fn label(name: &str, value: &str) -> Label {

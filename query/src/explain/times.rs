@@ -8,6 +8,8 @@ const RANGE_MS_MAX: i64 = 7 * DAY_MS;
 /// Length of the default baseline, in ranges.
 const BASELINE_RANGES: i64 = 6;
 const BASELINE_STEPS_MAX: i64 = 360;
+/// Window of a rate. It has two samples at the usual scrape intervals.
+const WINDOW_MS_MIN: i64 = 120_000;
 /// Later times do not fit into Unix ns.
 const TIME_MS_MAX: i64 = 9_000_000_000_000;
 pub(super) const NS_PER_MS: i64 = 1_000_000;
@@ -88,6 +90,15 @@ impl Times {
     /// The first steps of the baseline, as many as the range has. In much data, they tell whether the rest is worth reading.
     pub(super) fn first_stretch(self) -> Range {
         Range { end_ms: self.before.end_ms.min(self.before.start_ms + self.now.ms()), ..self.before }
+    }
+
+    /// The window of a rate at each step, as queries take it.
+    pub(super) fn window(self) -> String {
+        duration(self.window_ms())
+    }
+
+    pub(super) fn window_ms(self) -> i64 {
+        self.step_ms.max(WINDOW_MS_MIN)
     }
 
     pub(super) fn steps_of(self, range: Range) -> usize {

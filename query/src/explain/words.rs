@@ -22,6 +22,45 @@ pub(super) fn quoted(text: &str) -> String {
     quoted + if start.len() < text.len() { "…" } else { "" }
 }
 
+/// A line or an error's text. A long one keeps its exception, which follows a long prefix in Java, or else its end.
+pub(super) fn message(text: &str) -> String {
+    let is_exception =
+        |word: &&str| ["Exception", "Error"].iter().any(|end| word.len() > end.len() && word.ends_with(end));
+    let word = text.split(|c: char| !c.is_alphanumeric() && c != '.').find(is_exception);
+    match word.and_then(|word| text.find(word)) {
+        Some(at) if text.len() > TEXT_BYTES_MAX && at > TEXT_BYTES_MAX / 4 => format!("…{}", quoted(&text[at..])),
+        None if text.len() > TEXT_BYTES_MAX => {
+            let end = &text[start_of(text, text.len() - TEXT_BYTES_MAX / 2).len()..];
+            format!("{}…{}", quoted(start_of(text, TEXT_BYTES_MAX / 2)), quoted(end))
+        }
+        _ => quoted(text),
+    }
+}
+
+/// Such as "cart, shop and 2 more".
+pub(super) fn names(all: &[String]) -> String {
+    let mut shown: Vec<String> = all.iter().take(LABELS_MAX).map(|one| name(one)).collect();
+    shown.extend((all.len() > LABELS_MAX).then(|| format!("{} more", all.len() - LABELS_MAX)));
+    list(&shown)
+}
+
+/// Such as "a, b and c".
+pub(super) fn list(all: &[impl AsRef<str>]) -> String {
+    match &Vec::from_iter(all.iter().map(AsRef::as_ref))[..] {
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        one => one.concat(),
+    }
+}
+
+pub(super) fn seconds(value: f64) -> String {
+    if value.abs() < 1.0 { format!("{} ms", number(value * 1e3)) } else { format!("{} s", number(value)) }
+}
+
+/// A ratio in percent.
+pub(super) fn ratio(value: f64) -> String {
+    format!("{} %", number(100.0 * value))
+}
+
 /// A name, in quotes only if it has unusual characters.
 pub(super) fn name(text: &str) -> String {
     let is_plain = text.chars().all(|c| c.is_alphanumeric() || "._-:/@".contains(c));
@@ -47,16 +86,21 @@ pub(super) fn percent(share: Share) -> String {
     }
 }
 
-/// The lines of both ranges. These differ in length, so the text has that, too.
 pub(super) fn lines(steps: &Steps, times: Times) -> String {
-    let before =
-        Some(sum(&steps.before)).filter(|lines| *lines > 0.0).map_or("none".to_owned(), |lines| lines.to_string());
-    format!(
-        "{} lines in {}, and {before} in the baseline of {}",
-        sum(&steps.now),
-        duration(times.now.ms()),
-        duration(times.before.ms())
-    )
+    counts("lines", [sum(&steps.before), sum(&steps.now)], times)
+}
+
+/// The counts of both ranges. These differ in length, so the text has that, too.
+pub(super) fn counts(unit: &str, [before, now]: [f64; 2], times: Times) -> String {
+    let [now_ms, before_ms] = [times.now.ms(), times.before.ms()];
+    let factor = (now / now_ms as f64) / (before / before_ms as f64);
+    let rate = if factor > 0.0 && factor.is_finite() {
+        format!(" ({} times the rate)", number(factor))
+    } else {
+        String::new()
+    };
+    let before = if before > 0.0 { before.to_string() } else { "none".to_owned() };
+    format!("{now} {unit} in {}, and {before} in the baseline of {}{rate}", duration(now_ms), duration(before_ms))
 }
 
 /// Such as "rose from 212 MiB to 498 MiB". The name of the metric gives the unit.
@@ -78,4 +122,18 @@ fn number(value: f64) -> String {
     let short = format!("{value:.2e}");
     let is_usual = value == 0.0 || (1e-5..1e12).contains(&value.abs());
     short.parse::<f64>().ok().filter(|_| is_usual).map_or(short, |rounded| rounded.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_message_keeps_its_exception() {
+        let line =
+            format!("{} threw exception [nested: java.lang.NullPointerException: no route] é", "prefix ".repeat(30));
+        assert_eq!(message(&line), r#"…"java.lang.NullPointerException: no route] é""#);
+        assert!(message(&format!("{}the end", "é".repeat(200))).ends_with(r#"éthe end""#));
+        assert_eq!(message("failed with KeyError"), r#""failed with KeyError""#);
+    }
 }

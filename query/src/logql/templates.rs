@@ -139,6 +139,14 @@ pub fn patterns<'a>(samples: impl IntoIterator<Item = (&'a str, u64)>) -> Vec<St
     clusters.into_iter().filter_map(Cluster::pattern).collect()
 }
 
+/// The pattern of each of some lines with weights: the first of their [`patterns`] that matches it.
+pub fn pattern_of_each(samples: &[(&str, u64)]) -> Vec<Option<String>> {
+    let texts = patterns(samples.iter().copied());
+    let known: Vec<_> = texts.iter().filter_map(|text| Some((text, Pattern::filter(text).ok()?))).collect();
+    let pattern_of = |line: &str| known.iter().find(|(_, pattern)| pattern.matches_whole(line));
+    samples.iter().map(|(line, _)| pattern_of(line).map(|(text, _)| (*text).clone())).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

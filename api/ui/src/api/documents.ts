@@ -1893,6 +1893,15 @@ export interface components {
                 string
             ][];
         };
+        /** @enum {string} */
+        ExplainOutcome: "changed" | "unchanged" | "unknown";
+        ExplainVerdict: {
+            /** @description The changes of the subject, with their counts. */
+            changes: components["schemas"]["Finding"][];
+            state: components["schemas"]["ExplainOutcome"];
+            /** @description Says what changed, or what was compared, or why Explain cannot judge. */
+            text: string;
+        };
         /** @description Differences between a time range and its baseline. Times are in Unix ms. */
         Explanation: {
             /** Format: int64 */
@@ -1901,7 +1910,7 @@ export interface components {
             baseline_start_ms: number;
             /** Format: int64 */
             end_ms: number;
-            /** @description Best first. With none, nothing stands out. */
+            /** @description In the order of their suspects. With none, nothing stands out. */
             findings: components["schemas"]["Finding"][];
             /** @description Number of further, weaker findings. */
             left_out: number;
@@ -1911,8 +1920,12 @@ export interface components {
             signals: components["schemas"]["Signal"][];
             /** Format: int64 */
             start_ms: number;
+            /** @description At most three services, the likeliest first. */
+            suspects?: components["schemas"]["Suspect"][];
             /** @description Probes that did not look at all their data. */
             unfinished: components["schemas"]["Unfinished"][];
+            /** @description What changed for the subject itself. Release 0.3.0 sends none. */
+            verdict?: components["schemas"]["ExplainVerdict"];
         };
         /**
          * @description A number of a finding, with the instant query that returns it. An empty result means 0.
@@ -2517,7 +2530,7 @@ export interface components {
             values: (number | null)[];
         };
         /**
-         * @description One way to look for differences.
+         * @description One way to look for differences. Clients of 0.3.0 refuse other values, so new checks take one of these.
          * @enum {string}
          */
         Probe: "attributes" | "origin" | "patterns" | "fields" | "breakdown" | "neighbours";
@@ -2711,6 +2724,20 @@ export interface components {
              * @description Time in seconds after which the permit expires, at most a day.
              */
             for_s: number;
+        };
+        /** @description A service in which the trouble may begin. */
+        Suspect: {
+            /** @description New versions, restarts and Kubernetes events, in the range or shortly before it. */
+            changes: components["schemas"]["Finding"][];
+            /** @description Positions of its evidence in `findings`, from 0. */
+            evidence: number[];
+            /** @description The services from the subject to the suspect. It has only the suspect if no calls are known between them. */
+            path: string[];
+            /** @description The kind of its best evidence, in a few words. */
+            reason: string;
+            service: string;
+            /** @description Whether its evidence often occurs without a fault, or in a service that only passes a fault on. */
+            weak: boolean;
         };
         /** @description A tenant with its stored and refused facts. */
         Tenant: {
@@ -3013,6 +3040,8 @@ export type DropAmount = components['schemas']['DropAmount'];
 export type DropReceipt = components['schemas']['DropReceipt'];
 export type DropRuleList = components['schemas']['DropRuleList'];
 export type Episode = components['schemas']['Episode'];
+export type ExplainOutcome = components['schemas']['ExplainOutcome'];
+export type ExplainVerdict = components['schemas']['ExplainVerdict'];
 export type Explanation = components['schemas']['Explanation'];
 export type Figure = components['schemas']['Figure'];
 export type FinalizeRequest = components['schemas']['FinalizeRequest'];
@@ -3066,6 +3095,7 @@ export type Signal = components['schemas']['Signal'];
 export type Silence = components['schemas']['Silence'];
 export type SpreadRequest = components['schemas']['SpreadRequest'];
 export type StopRequest = components['schemas']['StopRequest'];
+export type Suspect = components['schemas']['Suspect'];
 export type Tenant = components['schemas']['Tenant'];
 export type TenantDeletionRequest = components['schemas']['TenantDeletionRequest'];
 export type TokenRequest = components['schemas']['TokenRequest'];

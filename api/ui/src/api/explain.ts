@@ -4,7 +4,7 @@ import type { Range } from '../core/range';
 import type { Subject } from '../model/subject';
 import type { Explanation as Answer } from './documents';
 
-export type { Finding, Plot, Query, Signal } from './documents';
+export type { Finding, Plot, Query, Signal, Suspect } from './documents';
 
 export interface Explanation extends Answer {
   /** Whether all probes have finished on all shards. */

@@ -14,6 +14,7 @@ import { operateTests } from './operate';
 import { proxiesTests } from './proxies';
 import { realAlertsTests } from './real/alerts';
 import { realErrorsTests } from './real/errors';
+import { realExplainTests } from './real/explain';
 import { realHostsTests } from './real/hosts';
 import { realLogsTests } from './real/logs';
 import { servicesTests } from './services';
@@ -58,6 +59,7 @@ const SUITES: Record<string, () => void> = {
   'on-call': onCallTests,
   real: () => onRealData(realLogsTests, realErrorsTests, realHostsTests),
   conditions: () => onRealData(realAlertsTests),
+  incidents: realExplainTests,
   cluster: clusterTests,
   proxies: proxiesTests,
 };

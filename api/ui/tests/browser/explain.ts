@@ -58,9 +58,12 @@ export function explainTests(shop: Shop): void {
       await page.keyboard.press('e');
       await sees(card(page, 'Finding 1').getByRole('heading'), pod);
       await seesCurve(card(page, 'Finding 1'));
+      const paths = page.getByRole('figure', { name: 'Paths from the subject to the suspects' });
+      assert.equal(await paths.getByRole('link').first().innerText(), 'frontend');
+      await sees(card(page, 'Suspect 1'), pod.replace(/-\w+-\w+$/, ''));
       await card(page, 'Finding 1').getByText('Counts and their queries').click();
       await looksRight(page, 'explain');
-      await page.getByTitle('Show the spans').first().click();
+      await card(page, 'Finding 1').getByTitle('Show the spans').click();
       await card(page, 'Traces').getByRole('link').first().waitFor();
     }));
 
@@ -121,6 +124,7 @@ export function explainTests(shop: Shop): void {
       await choose(MARKUP);
       await sees(card(page, 'Finding 1').getByRole('heading'), '<img');
       assert.equal(await page.locator('main img').count(), 0);
+      await sees(card(page, 'Suspect 1'), '<img');
       await page.getByTitle('Show the logs').first().click();
       await sees(rows(page, 'Lines').first(), 'cannot render');
       await page.goBack();

@@ -11,6 +11,7 @@ import './queries';
 import './range';
 import './spans';
 import './subject';
+import './suspects';
 import './text';
 import './trace';
 import './treemap';

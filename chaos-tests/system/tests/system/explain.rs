@@ -1,7 +1,10 @@
 //! Explain on real nodes. Each answer is checked against the routes of Prometheus, Loki and Tempo.
+mod changes;
 mod cluster;
+mod metrics;
 mod outage;
 mod real;
+mod recorded;
 mod refusals;
 mod seeds;
 mod stored_text;

@@ -9,10 +9,11 @@ use super::{Streams, more_lines};
 use crate::error::Result;
 use crate::explain::ask::Asker;
 use crate::explain::contrast::{Comparison, Role, TESTS, coverage};
-use crate::explain::counts::{Rise, rise};
+use crate::explain::counts::{Rise, rise_of_events};
 use crate::explain::rank::{Candidate, score};
 use crate::explain::report::{Figure, Finding, Probe};
 use crate::explain::steps::{Steps, best, get, label, sum};
+use crate::explain::suspects::Evidence;
 use crate::explain::words;
 
 const BURST_LINES_MAX: f64 = 100.0;
@@ -59,7 +60,7 @@ pub(super) async fn probe(ask: &Asker<'_>, all: &Streams, services: &[Streams], 
         .map(|is_error| usual_burst(counted.iter().filter(|pattern| pattern.is_error() == is_error), &lifetime));
     let mut risen = Vec::new();
     for pattern in &counted {
-        let rose = |exposure: &Steps, factor: f64| rise(&pattern.steps, exposure, factor, tests);
+        let rose = |exposure: &Steps, factor: f64| rise_of_events(&pattern.steps, exposure, factor, tests);
         let found =
             rose(&lifetime, FLOOD_FACTOR).or_else(|| rose(&all.total, SHARE_FACTOR).and(rose(&lifetime, FACTOR)));
         risen.extend(found.map(|rise| {
@@ -91,7 +92,7 @@ async fn of_one_source(ask: &Asker<'_>, all: &Streams, counted: &[Pattern], usua
     let near = counted
         .iter()
         .filter(|pattern| !pattern.is_short_burst())
-        .filter_map(|pattern| Some((pattern, rise(&pattern.steps, &all.total, SHARE_FACTOR, 1)?)));
+        .filter_map(|pattern| Some((pattern, rise_of_events(&pattern.steps, &all.total, SHARE_FACTOR, 1)?)));
     let near = near
         .filter(|(_, rise)| !rise.recurs && rise.excess > FACTOR * usual_burst)
         .max_by(|a, b| a.1.z.total_cmp(&b.1.z));
@@ -102,7 +103,7 @@ async fn of_one_source(ask: &Asker<'_>, all: &Streams, counted: &[Pattern], usua
 
 /// The values that set the lines of a pattern apart, other than its own text.
 async fn values_of(ask: &Asker<'_>, streams: &Streams, pattern: &Pattern, role: Role) -> Result<Vec<Candidate>> {
-    let (all, words) = (&streams.rows(), format!("lines{} like {}", streams.of_whom(), words::quoted(&pattern.text)));
+    let (all, words) = (&streams.rows(), format!("lines{} like {}", streams.of_whom(), words::message(&pattern.text)));
     let comparison = Comparison {
         all,
         selected: &all.and(&pattern.filter()),
@@ -159,7 +160,7 @@ async fn describe(
                 "more frequent"
             },
             streams.of_whom(),
-            words::quoted(&pattern.text),
+            words::message(&pattern.text),
             words::lines(hits, ask.times),
         ),
         score: score(Probe::Patterns, rise.strength),
@@ -176,5 +177,11 @@ async fn describe(
         });
         finding.labels.extend(value.labels);
     }
-    Ok(Candidate { needs_support: rise.recurs, ..Candidate::new(finding) })
+    let services = service.map_or_else(
+        || Vec::from_iter(by_service.iter().map(|(labels, _)| get(labels, service_label))),
+        |one| vec![one],
+    );
+    let services = services.into_iter().filter(|service| *service != "unknown_service");
+    let found = services.fold(Candidate::new(finding, Evidence::Lines, rise.strength), Candidate::against);
+    Ok(Candidate { key: pattern.text.clone(), needs_support: rise.recurs, ..found })
 }

@@ -6,18 +6,21 @@ use trine_store::index::Matcher;
 use crate::error::Result;
 use crate::explain::ask::Asker;
 use crate::explain::contrast::TESTS;
-use crate::explain::counts::{COUNT_MIN, Rise, rise};
-use crate::explain::names::{SERVICE_LABELS, has_word, is_outcome, is_place, preference};
+use crate::explain::counts::{COUNT_MIN, Rise, rise_of_events};
+use crate::explain::names::{
+    ERROR_WORDS, SERVICE_LABELS, has_word, is_failure, is_opaque, is_outcome, is_place, preference,
+};
 use crate::explain::rank::{Candidate, score};
 use crate::explain::report::{Finding, Label, Probe, Signal};
 use crate::explain::rows::{self, is_reserved, matchers_of, one_of, selector};
 use crate::explain::shift::{LENIENT, STRICT, has_changed, shift};
 use crate::explain::steps::{Labels, Steps, Table, best, get, label, sum};
+use crate::explain::suspects::Evidence;
 use crate::explain::times::{Times, duration};
 use crate::explain::words;
 
-const ERROR_WORDS: [&str; 9] =
-    ["error", "errors", "failed", "failure", "failures", "timeout", "timeouts", "unavailable", "internal"];
+/// Rises of a series without a type that make it a counter, if it never falls.
+const RISES_MIN: usize = 4;
 /// Scrapes that show their interval.
 const SCRAPES_MIN: usize = 8;
 /// Words for events of which a single one matters.
@@ -69,9 +72,11 @@ impl Metric {
         };
         let (ups, downs) = (moves(f64::lt), moves(f64::gt));
         let is_named = ["_count", "_sum"].iter().any(|suffix| name.ends_with(suffix));
+        let falls_now = series.values().flat_map(|steps| steps.now.windows(2)).any(|pair| pair[0] > pair[1]);
         let is_counter = name.ends_with("_total")
             || 10 * downs <= ups && is_named && (ups > 0 || has_sibling)
-            || downs == 0 && ups >= 20 * series.len();
+            || downs == 0
+                && (ups >= 20 * series.len() || ups >= RISES_MIN && !falls_now && !has_word(&name, &["memory"]));
         let value = |pair: &[f64]| {
             if is_counter && (pair[1] >= pair[0] || pair[0].is_nan()) { pair[1] - pair[0] } else { pair[1] }
         };
@@ -105,10 +110,11 @@ impl Metric {
             shifts.filter_map(|(labels, steps)| Some((labels, shift(steps, if is_rare { LENIENT } else { STRICT })?)));
         let shifts = best(shifts, usize::MAX, |(_, strength)| *strength);
         let (own, strength) = *shifts.first()?;
-        let tells = |label: &&Label| self.series.keys().any(|labels| !labels.contains(label)) || is_place(&label.name);
+        let is_known_place = |label: &Label| is_place(&label.name) && !is_opaque(&label.value);
+        let tells = |label: &&Label| self.series.keys().any(|labels| !labels.contains(label)) || is_known_place(label);
         let mut telling: Labels = own.iter().filter(tells).cloned().collect();
         let is_common = |label: &Label| shifts.iter().all(|(labels, _)| labels.contains(label));
-        telling.sort_by_cached_key(|label| (!is_common(label), preference(&label.name)));
+        telling.sort_by_cached_key(|label| (!is_common(label), is_opaque(&label.value), preference(&label.name)));
         // The narrowest place implies the others, and the service.
         let is_implied = |label: &Label| is_place(&label.name) || SERVICE_LABELS.contains(&label.name.as_str());
         if let [_, rest @ ..] = &mut telling[..] {
@@ -120,10 +126,8 @@ impl Metric {
 
     /// Matchers for the series that count failures, if these have risen. Such series often begin with the first failure.
     pub(super) fn risen_errors(&self, times: Times) -> Option<(Vec<Matcher>, Rise)> {
-        let is_failure = |Label { name, value }: &&Label| {
-            (value.len() == 3 && value.starts_with('5') || has_word(value, &ERROR_WORDS)) && is_outcome(name)
-        };
-        let failures: BTreeSet<&Label> = self.series.keys().flatten().filter(is_failure).collect();
+        let labels = self.series.keys().flatten();
+        let failures: BTreeSet<&Label> = labels.filter(|label| is_failure(&label.name, &label.value)).collect();
         if self.kind != Kind::Counter || failures.is_empty() && !has_word(&self.name, &ERROR_WORDS[..7]) {
             return None;
         }
@@ -149,7 +153,7 @@ impl Metric {
             .fold(Steps::filled(times, 0.0), |alive, steps| alive.zip(steps, |a, b| a.max(f64::from(b.is_finite()))));
         let rises = groups.values().filter_map(|group| {
             let [hits, all] = group.each_ref().map(|series| Steps::total(times, series.iter().copied()));
-            rise(&hits, if failures.is_empty() { &alive } else { &all }, 2.0, TESTS * groups.len())
+            rise_of_events(&hits, if failures.is_empty() { &alive } else { &all }, 2.0, TESTS * groups.len())
                 .filter(|rise| !rise.recurs)
         });
         Some((matchers, rises.max_by(|a, b| a.z.total_cmp(&b.z))?))
@@ -179,7 +183,7 @@ fn even_out(series: &mut Table) {
 
 pub(super) struct Shifted<'a> {
     metric: &'a Metric,
-    own: &'a Labels,
+    pub(super) own: &'a Labels,
     /// The labels that set the series apart. All shifted series have the first `common` ones.
     telling: Labels,
     common: usize,
@@ -230,11 +234,7 @@ impl Shifted<'_> {
         } else {
             String::new()
         };
-        let shown = if *kind == Kind::Gauge {
-            self.selector(name)
-        } else {
-            self.query(times.step_ms.max(super::WINDOW_MS_MIN))
-        };
+        let shown = if *kind == Kind::Gauge { self.selector(name) } else { self.query(times.window_ms()) };
         let finding = Finding {
             signal: Signal::Metrics,
             probe: Probe::Neighbours,
@@ -250,7 +250,7 @@ impl Shifted<'_> {
             counts: vec![before, now],
             plot: Some(steps.zip(steps, |value, _| value / step_s).plot(times, title.to_owned())),
         };
-        Ok(Some(Candidate::new(finding)))
+        Ok(Some(Candidate::new(finding, Evidence::Metric, self.strength)))
     }
 }
 
@@ -268,6 +268,7 @@ mod tests {
         assert!(!shifts("a_total", |at| at % 65 * 100 + 100) && !shifts("a_total", |at| at / 3 * 100));
         assert!(shifts("a_total", |at| at / 3 * 100 + (at - 60).max(0) / 3 * 50));
         assert!(shifts("a_total", |at| at.min(60) / 3 * 100));
+        assert!(!shifts("netstat_InSegs", |at| 100 + at / 6 * 50), "a series that only rises is a counter");
         assert!(shifts("thread_count", |at| if at > 60 { 400 } else { 40 }));
     }
 }

@@ -6,14 +6,14 @@ use crate::error::{Error, Result};
 use crate::explain::ask::Asker;
 use crate::explain::report::{Label, Probe, Signal};
 use crate::explain::rows::{Rows, SERVICE, equals};
-use crate::explain::steps::{Steps, get};
+use crate::explain::steps::{Labels, Steps, get, label, sum};
 use crate::explain::words;
 
 /// The spans of a service with one name, or with any.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Operation {
-    pub(super) service: String,
-    pub(super) name: Option<String>,
+pub(in crate::explain) struct Operation {
+    pub(in crate::explain) service: String,
+    pub(in crate::explain) name: Option<String>,
 }
 
 impl Operation {
@@ -27,7 +27,12 @@ impl Operation {
         [None].into_iter().chain(name).map(|name| Self { service: get(labels, SERVICE).to_owned(), name })
     }
 
-    pub(super) fn rows(&self) -> Rows {
+    pub(in crate::explain) fn labels(&self) -> Labels {
+        let name = self.name.iter().map(|name| label("name", name));
+        [label("service.name", &self.service)].into_iter().chain(name).collect()
+    }
+
+    pub(in crate::explain) fn rows(&self) -> Rows {
         let name = self.name.as_ref().map(|name| equals("name", name));
         Rows::of_services(std::slice::from_ref(&self.service)).and(&name.unwrap_or_default())
     }
@@ -84,6 +89,25 @@ impl Operations {
             self.spans.get(operation).filter(|steps| steps.before.iter().any(|count| *count > 0.0))
         };
         known(operation).or_else(|| known(&Operation::whole(&operation.service))).unwrap_or(&self.total)
+    }
+
+    /// A quantile of the durations above `above_ns`, rounded up to a power of two. 0 without spans.
+    pub(super) fn typical_ns(
+        &self,
+        operation: &Operation,
+        above_ns: f64,
+        share: f64,
+        range: fn(&Steps) -> &Vec<f64>,
+    ) -> f64 {
+        let buckets = self.durations.get(operation).into_iter().flatten();
+        let buckets = buckets.map(|(power, steps)| (f64::from(*power).exp2(), sum(range(steps))));
+        let buckets: Vec<_> = buckets.filter(|(ns, spans)| *ns > above_ns && *spans > 0.0).collect();
+        let mut left = share * buckets.iter().map(|(_, spans)| spans).sum::<f64>();
+        let mut from_quantile = buckets.iter().skip_while(|(_, spans)| {
+            left -= spans;
+            left > 0.0
+        });
+        from_quantile.next().map_or(0.0, |(ns, _)| *ns)
     }
 
     /// Counts the traces of each operation. A whole service gets the sum of its names, which may have a trace several times.

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use super::Trouble;
 use super::operations::{Operation, Operations};
 use crate::error::Result;
-use crate::explain::ask::Asker;
+use crate::explain::ask::{Asker, Shares};
 use crate::explain::contrast::{FACTOR, Profile, TESTS};
-use crate::explain::counts::{COUNT_MIN, Rise, Share, rise};
-use crate::explain::names::{is_outcome, preference};
+use crate::explain::counts::{Rise, rise};
+use crate::explain::names::{is_opaque, is_outcome, preference};
 use crate::explain::rank::{Candidate, score};
 use crate::explain::report::{Finding, Probe, Signal};
 use crate::explain::rows::{self, Rows, Term};
-use crate::explain::steps::{Labels, best, label};
+use crate::explain::steps::{Labels, best};
+use crate::explain::suspects::Evidence;
 use crate::explain::words;
 
 const ORIGINS_MAX: usize = 3;
@@ -20,6 +21,8 @@ const PART_MIN: f64 = 0.2;
 /// Share of an origin's additional traces that a value must have to describe it.
 const COMMON_SHARE: f64 = 0.8;
 const LABELS_MAX: usize = 10;
+/// Failed traces whose errors are read.
+const ERROR_TRACES: usize = 20;
 
 /// Reports where the spans of a condition begin, and returns these services. `noun` names such spans.
 pub(super) async fn probe(
@@ -62,45 +65,54 @@ struct Origin<'a> {
 
 impl Origin<'_> {
     async fn finding(&self, ask: &Asker<'_>, everything: &Profile) -> Result<Option<Candidate>> {
-        let Self { operation, trouble: Trouble { condition, verb, .. }, rise, noun } = self;
+        let Self { operation, trouble: Trouble { condition, verb, evidence, size, .. }, rise, noun } = self;
         let all = if operation.name.is_some() { operation.rows() } else { self.trouble.all.clone() };
         let rows = all.and(condition);
-        let mut counts = Vec::new();
-        for (range, when) in [(ask.times.now, ""), (ask.times.before, " in the baseline")] {
-            counts.push(ask.count(&format!("traces{when}"), &all, range).await?);
-            counts.push(ask.count(&format!("traces that {verb}{when}"), &rows, range).await?);
-        }
-        let [now, before] = [0, 2].map(|at| Share { part: counts[at + 1].value, whole: counts[at].value });
-        if now.part < COUNT_MIN || now.value() <= before.value() && !rise.recurs {
+        let Shares { now, before, counts } = ask.shares(&all, &rows, verb).await?;
+        if now.part == 0.0 || now.value() <= before.value() && !rise.recurs {
             return Ok(None);
         }
         let steps = ask.steps(&rows).await?;
         let profile = Profile::of(ask, &rows, ask.times.now, &steps.now).await?;
         let share_min = (rise.excess / now.part).clamp(COMMON_SHARE, 1.0) * 0.95;
         let common = common_labels(operation, &profile, everything, share_min);
-        let message = profile.terms().find(|term| term.label.name == "statusMessage" && profile.share(term) > 0.5);
+        let message = if *evidence == Evidence::Failures { usual_error(ask, &rows).await? } else { None };
         let text = format!(
             "{noun} begin in {operation}{}: {} of its {} traces {verb}, against {} in the baseline{}{}",
             if common.is_empty() { String::new() } else { format!(" ({})", words::labels(&common)) },
             words::percent(now),
             now.whole,
             words::percent(before),
-            message.map(|term| format!("; most say {}", words::quoted(&term.label.value))).unwrap_or_default(),
+            message.map(|text| format!("; the most frequent error is {}", words::message(&text))).unwrap_or_default(),
             if rise.recurs { words::RECURS } else { "" },
         );
-        let own = operation.name.iter().map(|name| label("name", name));
         let finding = Finding {
             signal: Signal::Spans,
             probe: Probe::Origin,
             text,
             score: score(Probe::Origin, rise.strength),
-            labels: [label("service.name", &operation.service)].into_iter().chain(own).chain(common).collect(),
+            labels: [operation.labels(), common].concat(),
             show: rows::query(rows.text(), ask.times.now),
             counts,
             plot: Some(ask.plot(&rows, &steps)),
         };
-        Ok(Some(Candidate { key: operation.to_string(), needs_support: rise.recurs, ..Candidate::new(finding) }))
+        let found = Candidate::new(finding, *evidence, size * (1.0 + rise.strength) / 2.0).against(&operation.service);
+        Ok(Some(Candidate { key: operation.to_string(), needs_support: rise.recurs, ..found }))
     }
+}
+
+/// The most frequent exception of the newest failed spans, or else their most frequent status message.
+async fn usual_error(ask: &Asker<'_>, failed: &Rows) -> Result<Option<String>> {
+    let query = format!("{} | select(statusMessage, event.exception.type, event.exception.message)", failed.text());
+    let answer = ask.traces(&query, ask.times.now, ERROR_TRACES).await?;
+    let mut counts: BTreeMap<(bool, String), usize> = BTreeMap::new();
+    for span in answer.traces.iter().flat_map(|trace| &trace.span_sets).flat_map(|set| &set.spans) {
+        let exception = ["exception.type", "exception.message"].map(|name| rows::attribute(span, name));
+        let exception = Vec::from_iter(exception.into_iter().filter(|text| !text.is_empty())).join(": ");
+        let texts = [(true, exception), (false, rows::attribute(span, "statusMessage").to_owned())];
+        texts.into_iter().filter(|(_, text)| !text.is_empty()).for_each(|key| *counts.entry(key).or_default() += 1);
+    }
+    Ok(counts.into_iter().max_by_key(|((is_exception, _), count)| (*is_exception, *count)).map(|((_, text), _)| text))
 }
 
 /// The values that nearly all spans of an origin have, the rarest first. They name its peer, or its only pod.
@@ -112,5 +124,8 @@ fn common_labels(operation: &Operation, own: &Profile, everything: &Profile, sha
         !is_outcome(&term.label.name) && !preference(&term.label.name).0 && !is_said(term) && !is_constant(term)
     });
     terms.sort_by_key(|term| (term.is_of_source, preference(&term.label.name)));
-    best(terms, LABELS_MAX, |term| -everything.share(term)).into_iter().map(|term| term.label.clone()).collect()
+    best(terms, LABELS_MAX, |term| -everything.share(term) - f64::from(is_opaque(&term.label.value)))
+        .into_iter()
+        .map(|term| term.label.clone())
+        .collect()
 }

@@ -13,6 +13,7 @@ use crate::explain::counts::{COUNT_MIN, rise};
 use crate::explain::report::Signal;
 use crate::explain::rows::{Rows, differs};
 use crate::explain::steps::{Steps, best, sum};
+use crate::explain::suspects::Evidence;
 use crate::explain::times::{Range, Times};
 
 /// Factor by which slow spans must rise.
@@ -24,6 +25,8 @@ const PART_SPANS: f64 = 50_000.0;
 const TROUBLES_MAX: usize = 8;
 /// Names that the limit of a whole service may leave out.
 const LEFT_OUT_MAX: usize = 10;
+/// A slow span that takes less than this share of a slow request of the subject explains nothing.
+const SIZE_MIN: f64 = 0.1;
 
 /// A duration above which the spans of an operation seem to have risen.
 struct Limit {
@@ -34,7 +37,8 @@ struct Limit {
     clarity: f64,
 }
 
-pub(super) async fn find(ask: &Asker<'_>, operations: &Operations) -> Result<Vec<Trouble>> {
+/// `subject` is the service whose usual durations give the scale.
+pub(super) async fn find(ask: &Asker<'_>, operations: &Operations, subject: &str) -> Result<Vec<Trouble>> {
     let tests = operations.durations.values().map(|powers| powers.len().div_ceil(2)).sum::<usize>().max(TESTS);
     let all: Vec<_> = operations.durations.iter().collect();
     let mut limits = Vec::new();
@@ -59,12 +63,21 @@ pub(super) async fn find(ask: &Asker<'_>, operations: &Operations) -> Result<Vec
     {
         limits = slightly_slower(ask, operations, before, now).await?;
     }
+    let scale_ns = operations.typical_ns(&Operation::whole(subject), 0.0, 0.9, |steps| &steps.before);
+    let size_of = |limit: &Limit| {
+        let slow_ns = operations.typical_ns(&limit.operation, limit.ns, 0.5, |steps| &steps.now);
+        if scale_ns > 0.0 { (slow_ns / scale_ns / SIZE_MIN).log10().min(1.0) } else { 1.0 }
+    };
+    limits.retain(|limit| size_of(limit) > 0.0 || limit.operation.service == subject);
+    let order = |limit: &Limit| limit.clarity + if limit.operation.service == subject { 1e6 } else { 0.0 };
     let mut troubles = Vec::new();
-    for Limit { operation, all, ns, .. } in best(limits, TROUBLES_MAX, |limit| limit.clarity) {
+    for limit in best(limits, TROUBLES_MAX, order) {
+        let size = size_of(&limit).max(0.0);
+        let Limit { operation, all, ns, .. } = limit;
         let (condition, verb) = (format!("duration > {}", duration(ns)), format!("took over {}", duration(ns)));
         let hits = ask.steps(&all.and(&condition)).await?;
         if rise(&hits, operations.spans(&operation), FACTOR, TESTS).is_some_and(|rise| !rise.recurs) {
-            troubles.push(Trouble { operation, all, condition, verb, hits });
+            troubles.push(Trouble { operation, all, condition, verb, hits, evidence: Evidence::Slowness, size });
         }
     }
     Ok(troubles)

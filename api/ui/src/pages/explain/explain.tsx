@@ -1,5 +1,6 @@
 // Explain: the differences between a range and its baseline, for a service, an alert or a query.
 import '../../styles/explain.css';
+import { Fragment } from 'preact';
 import { type Explanation, explain } from '../../api/explain';
 import { here } from '../../core/address';
 import { counted, dateTime } from '../../core/format';
@@ -9,8 +10,9 @@ import { parseDurationMs, textOf } from '../../core/range';
 import { useView } from '../../core/view';
 import { isSinceAlert, kindsIn, type Subject } from '../../model/subject';
 import { Card, Empty, Notice, Notices, Result, Text } from '../../parts/basics';
-import { FindingCard } from './finding';
+import { FindingView } from './finding';
 import { SubjectForm } from './subject-form';
+import { SuspectCard, VerdictCard } from './suspects';
 
 export function ExplainPage() {
   const { path, params } = useView();
@@ -33,7 +35,7 @@ export function ExplainPage() {
       <SubjectForm answer={loaded} />
       {kinds.length === 0 && (
         <Empty>
-          Explain ranks the differences between a time range and the time before, over spans, logs and metrics. Choose a
+          Explain says what changed against the time before, and names the services that may have caused it. Choose a
           subject above, or drag over any graph.
         </Empty>
       )}
@@ -44,7 +46,7 @@ export function ExplainPage() {
 
 function Answer({ answer }: { answer: Explanation }) {
   const { utc } = useView();
-  const { findings, signals, services, unfinished } = answer;
+  const { findings, suspects = [], signals, services, unfinished } = answer;
   const range = { startMs: answer.start_ms, endMs: answer.end_ms };
   const period = (startMs: number, endMs: number) => {
     const [start, end] = [dateTime(startMs, utc), dateTime(endMs, utc)];
@@ -68,9 +70,19 @@ function Answer({ answer }: { answer: Explanation }) {
         tone="warn"
         texts={unfinished.map(({ probe, reason }) => `The probe “${probe}” did not finish: ${reason}`)}
       />
-      {findings.map((finding, index) => (
-        <FindingCard key={index} finding={finding} rank={index + 1} range={range} />
-      ))}
+      {signals.length > 0 && <VerdictCard answer={answer} range={range} />}
+      {findings.map((finding, index) => {
+        const place = suspects.findIndex(({ evidence }) => evidence[0] === index);
+        const suspect = suspects[place];
+        return (
+          <Fragment key={index}>
+            {suspect && <SuspectCard suspect={suspect} number={place + 1} range={range} />}
+            <Card label={`Finding ${index + 1}`}>
+              <FindingView finding={finding} range={range} />
+            </Card>
+          </Fragment>
+        );
+      })}
       {findings.length > 0 ? (
         <p class="dim">
           These are differences, not causes.
@@ -88,6 +100,7 @@ function NoFindings({ answer }: { answer: Explanation }) {
     return <Notice tone="warn">Nothing stands out in the data that was read, but the answer is incomplete.</Notice>;
   if (answer.signals.length === 0)
     return <Notice tone="warn">The subject has no data. Check its spelling, the tenant and the time range.</Notice>;
+  if (answer.verdict && answer.verdict.state !== 'unchanged') return <p class="dim">Explain has found no suspect.</p>;
   return (
     <Card title="Nothing stands out">
       <p class="dim">If you see a change in a graph, choose a range that begins with it.</p>

@@ -6,7 +6,7 @@ import { count, inUnit, type Unit } from '../../core/format';
 import { type Range, textOf } from '../../core/range';
 import { useView } from '../../core/view';
 import { unitOfPromql } from '../../model/units';
-import { Badge, Card, Text } from '../../parts/basics';
+import { Badge, Text } from '../../parts/basics';
 import { Chart } from '../../parts/chart';
 
 const PAGES: Record<Signal, [path: string, parameter: string]> = {
@@ -15,7 +15,7 @@ const PAGES: Record<Signal, [path: string, parameter: string]> = {
   metrics: ['graph', 'g0.expr'],
 };
 
-export function FindingCard({ finding, rank, range }: { finding: Finding; rank: number; range: Range }) {
+export function FindingView({ finding, range }: { finding: Finding; range: Range }) {
   const { link } = useView();
   const { signal, show, counts, plot } = finding;
   const [path, parameter] = PAGES[signal];
@@ -26,35 +26,33 @@ export function FindingCard({ finding, rank, range }: { finding: Finding; rank: 
   const shown = signal === 'metrics' && plot ? { ...show, start_ms: Math.min(show.start_ms, plot.start_ms) } : show;
   const unit = signal === 'metrics' ? unitOfPromql(show.query) : 'number';
   return (
-    <Card label={`Finding ${rank}`}>
-      <div class="finding">
-        <div class="stack">
-          <h2>
-            <Badge tone="info">{signal}</Badge> <Text value={finding.text} max={2000} />
-          </h2>
-          <a href={hrefOf(shown)} title={`Show the ${signal}`}>
-            <Code query={show} />
-          </a>
-          <details>
-            <summary>Counts and their queries</summary>
-            <ul>
-              {counts.map((figure, index) => (
-                <li key={index}>
-                  <span>
-                    <Text value={figure.name} />:{' '}
-                    <strong>{Math.abs(figure.value) < 1 ? inUnit(figure.value, 'number') : count(figure.value)}</strong>
-                  </span>
-                  <a href={hrefOf(figure, { 'g0.tab': signal === 'metrics' ? 'table' : '' })}>
-                    <Code query={figure} />
-                  </a>
-                </li>
-              ))}
-            </ul>
-          </details>
-        </div>
-        {plot && <Curve plot={plot} range={range} unit={unit} />}
+    <div class="finding">
+      <div class="stack">
+        <h2>
+          <Badge tone="info">{signal}</Badge> <Text value={finding.text} max={2000} />
+        </h2>
+        <a href={hrefOf(shown)} title={`Show the ${signal}`}>
+          <Code query={show} />
+        </a>
+        <details>
+          <summary>Counts and their queries</summary>
+          <ul>
+            {counts.map((figure, index) => (
+              <li key={index}>
+                <span>
+                  <Text value={figure.name} />:{' '}
+                  <strong>{Math.abs(figure.value) < 1 ? inUnit(figure.value, 'number') : count(figure.value)}</strong>
+                </span>
+                <a href={hrefOf(figure, { 'g0.tab': signal === 'metrics' ? 'table' : '' })}>
+                  <Code query={figure} />
+                </a>
+              </li>
+            ))}
+          </ul>
+        </details>
       </div>
-    </Card>
+      {plot && <Curve plot={plot} range={range} unit={unit} />}
+    </div>
   );
 }
 

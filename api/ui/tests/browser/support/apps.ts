@@ -2,6 +2,7 @@
 //
 //   route of front               outcome
 //   /books/1 to /books/100       200, after a call of shelf and a query of SQLite
+//   /books/1?shelf_busy_ms=      the same, after a busy loop in shelf; front_busy_ms has one in front
 //   /books/101 and higher        shelf raises KeyError("no shelf for book 101"), and front answers 502
 //   /covers/ID                   front throws a TypeError, and answers 500
 //   /raise?type=&message=        front throws that exception, and answers 500
@@ -130,11 +131,15 @@ async function listens({ url }: App): Promise<boolean> {
   return true;
 }
 
-/** Starts both services, which are named like `front-old`. They send all three signals to the tenant. */
+/**
+ * Starts both services, which are named like `front-old`. They send all three signals to the tenant.
+ * `via` gives the address at which front calls shelf.
+ */
 export async function startApps(
   conventions: Conventions,
   nodeUrl: string,
   tenant: string,
+  via = (shelfUrl: string) => shelfUrl,
 ): Promise<{ apps: Apps; programs: Program[] }> {
   const programs: Program[] = [];
   const start = (service: keyof Apps, command: string[], ...args: string[]): App => {
@@ -151,7 +156,7 @@ export async function startApps(
   const python = ['opentelemetry-instrument', 'python'].map((name) => join(PYTHON_PROGRAMS, name));
   const node = [process.execPath, '--require', '@opentelemetry/auto-instrumentations-node/register'];
   const shelf = start('shelf', [...python, join(SOURCES, 'shelf.py')]);
-  const front = start('front', [...node, join(SOURCES, 'front.js')], shelf.url);
+  const front = start('front', [...node, join(SOURCES, 'front.js')], via(shelf.url));
   await programs[0]?.until('shelf to listen', () => listens(shelf));
   await programs[1]?.until('front to listen', () => listens(front));
   return { apps: { front, shelf }, programs };

@@ -1,6 +1,6 @@
 //! Subjects, baselines and missing shards on three nodes.
 use serde_json::json;
-use trine_protocol::explain::{PATH, Signal};
+use trine_protocol::explain::{Outcome, PATH, Signal};
 use trine_test_kit::{Cluster, Pairs, until};
 
 use super::outage::{LENGTH_S, Outage};
@@ -44,6 +44,10 @@ async fn each_subject_leads_to_the_host_on_every_node() {
                 "node {n}, {subject:?}: {}",
                 summary(&answer)
             );
+            assert_eq!(answer.suspects[0].service, outage.service, "{subject:?}: {}", summary(&answer));
+            // The query for all lines of the service selects as many as before.
+            let is_steady = subject == SUBJECTS[3];
+            assert_eq!(answer.verdict.state == Outcome::Changed, !is_steady, "{subject:?}: {}", summary(&answer));
         }
         // The other nodes read blocks.
         cluster.flush().await;
@@ -56,6 +60,7 @@ async fn a_form_gives_the_same_findings_without_plots(tenant: Tenant<'_>, outage
     let mut answer = tenant.explain_unchecked(&outage.during(&[SERVICE])).await;
     assert_eq!(answer.services, [outage.service]);
     assert!(answer.findings.iter_mut().filter_map(|finding| finding.plot.take()).count() > 0);
+    answer.verdict.changes.iter_mut().for_each(|change| change.plot = None);
     let posted = tenant.http.post_form(PATH, &outage.during(&[SERVICE, ("plots", "false")])).await.json();
     assert_eq!(posted, json!(answer));
 }
@@ -101,5 +106,6 @@ async fn a_missing_shard_is_named_and_fails_a_strict_request() {
     let answer = partial.json();
     assert_ne!(partial.headers["x-trine-completeness"], "4/4");
     assert!(partial.headers["x-trine-shards"].to_str().unwrap().contains("missing"), "{:?}", partial.headers);
+    assert!(answer["verdict"]["text"].as_str().unwrap().contains("is missing"), "{answer}");
     assert_ne!(answer["findings"], json!([]), "the other shards show the outage: {answer}");
 }

@@ -18,11 +18,11 @@ pub(super) struct Outage {
     range: [String; 2],
 }
 
-fn attribute(key: &str, value: &str) -> Value {
+pub(super) fn attribute(key: &str, value: &str) -> Value {
     json!({"key": key, "value": {"stringValue": value}})
 }
 
-fn nanos(time_s: i64) -> String {
+pub(super) fn nanos(time_s: i64) -> String {
     format!("{time_s}000000000")
 }
 

@@ -19,10 +19,9 @@ async fn a_bad_pod_version_or_customer_and_a_flood_are_among_the_first_three_fin
     assert!(share_of_right_answers(&["pod", "version", "customer", "flood"]).await >= 0.9);
 }
 
-/// The ranking is not tuned on these kinds, so their share has no mark.
 #[tokio::test]
-async fn findings_of_the_other_kinds_are_reported_and_reproducible() {
-    assert!(share_of_right_answers(&["node", "route", "dependency", "leak"]).await > 0.0);
+async fn a_bad_node_route_or_dependency_and_a_leak_are_among_the_first_three_findings() {
+    assert!(share_of_right_answers(&["node", "route", "dependency", "leak"]).await >= 0.85);
 }
 
 #[tokio::test]

@@ -35,7 +35,11 @@ impl Tenant<'_> {
     pub(super) async fn wrong_queries(self, answer: &Explanation) -> Vec<String> {
         let mut wrong = Vec::new();
         assert!(answer.findings.len() <= 20);
-        for Finding { signal, counts, show, text, .. } in &answer.findings {
+        assert!(answer.suspects.len() <= 3 && !answer.verdict.text.is_empty());
+        let evidence = Vec::from_iter(answer.suspects.iter().flat_map(|suspect| &suspect.evidence));
+        assert!(evidence.is_sorted() && evidence.len() >= answer.suspects.len(), "{}", summary(answer));
+        let changes = answer.suspects.iter().flat_map(|suspect| &suspect.changes).chain(&answer.verdict.changes);
+        for Finding { signal, counts, show, text, .. } in answer.findings.iter().chain(changes) {
             assert!(!counts.is_empty(), "{text}");
             let (instant, range) = match signal {
                 Signal::Spans => ("/api/metrics/query", "/api/search"),
@@ -57,8 +61,9 @@ impl Tenant<'_> {
     }
 
     async fn rows(self, path: &str, query: &Query) -> Result<Vec<Value>, String> {
-        assert!(query.start_ms % 1000 == 0 && query.end_ms % 1000 == 0, "{query:?}");
-        let [start, end] = [query.start_ms, query.end_ms].map(|ms| (ms / 1000).to_string());
+        // A baseline is cut to whole steps, which need not be whole seconds. A search takes only those.
+        let seconds = |ms: i64| if path == "/api/search" { (ms / 1000) as f64 } else { ms as f64 / 1000.0 };
+        let [start, end] = [query.start_ms, query.end_ms].map(|ms| seconds(ms).to_string());
         let mut parameters = vec![(if path.contains("/v1/") { "query" } else { "q" }, &*query.query)];
         if path.ends_with("/v1/query") {
             parameters.push(("time", &end));
@@ -95,5 +100,11 @@ pub(super) fn names_early(answer: &Explanation, value: &str) -> bool {
 pub(super) fn summary(answer: &Explanation) -> String {
     let findings = answer.findings.iter().take(5).map(|f| format!("\n  {:.2} {}: {}", f.score, f.probe.name(), f.text));
     let unfinished = answer.unfinished.iter().map(|probe| format!("\n  {probe:?}"));
-    format!("{} findings{}", answer.findings.len(), String::from_iter(findings.chain(unfinished)))
+    let suspects = Vec::from_iter(answer.suspects.iter().map(|suspect| &suspect.service));
+    format!(
+        "{}; suspects {suspects:?}; {} findings{}",
+        answer.verdict.text,
+        answer.findings.len(),
+        String::from_iter(findings.chain(unfinished))
+    )
 }

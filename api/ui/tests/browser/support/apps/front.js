@@ -39,6 +39,8 @@ function recordRequest(request, response, next) {
 
 /** @type {(request: Request, response: Response) => void} */
 function askShelf(request, response) {
+  const untilMs = performance.now() + Number(request.query.front_busy_ms ?? 0);
+  while (performance.now() < untilMs);
   /** @param {string} reason */
   const fail = (reason) => {
     logger.warn(`shelf has failed for ${request.path}: ${reason}`);

@@ -23,6 +23,9 @@ app = Flask("shelf")
 
 
 def find_book(book_id: int) -> dict[str, int]:
+    until_s = time.monotonic() + float(request.args.get("shelf_busy_ms", 0)) / 1000
+    while time.monotonic() < until_s:
+        pass
     with closing(sqlite3.connect(DATABASE)) as database:
         row = database.cursor().execute("SELECT shelf FROM books WHERE id = ?", (book_id,)).fetchone()
     if row is None:
