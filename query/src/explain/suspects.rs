@@ -116,7 +116,7 @@ impl Case<'_> {
         let total = placed.len();
         placed.retain(|(place, _)| *place <= Some(suspects.len()));
         // Each suspect keeps its best findings, however many the first one has.
-        let share = FINDINGS_MAX / (suspects.len() + 1);
+        let share = FINDINGS_MAX / placed.chunk_by(|a, b| a.0 == b.0).count().max(2);
         let mut counts: BTreeMap<Option<usize>, usize> = BTreeMap::new();
         let mut findings = Vec::new();
         for (place, mut finding) in placed {
