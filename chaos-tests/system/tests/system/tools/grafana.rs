@@ -89,13 +89,14 @@ async fn the_scrape_interval_is_that_of_the_slowest_job() {
 /// Compares `deploy/grafana` with a new output, or writes it if `TRINE_FIX` is set.
 pub(crate) async fn deploy_is_the_output_for_the_demo(node: &Cluster) {
     let dir = if std::env::var_os("TRINE_FIX").is_some() { deploy() } else { node.dir().join("deploy") };
-    // The node's own metrics, and those of its spans, need some seconds until they have a rate.
+    // The node's own metrics, and those of its spans, need some seconds until they have a rate and an interval.
     let report = until("the links of the tenant trine", PATIENCE, || {
         let (_, report) = ends(0, trine(node, &["grafana", "--dir"]).arg(&dir).args(DEPLOY_FLAGS));
         let own = report.split("Tenant trine").nth(1).unwrap_or_default();
         let is_settled =
             own.matches("Rate; Errors").count() == 2 && own.contains("traceID") && !own.contains("none yet");
-        std::future::ready(if is_settled { Ok(report) } else { Err(report) })
+        let has_interval = own.contains("15s for trine");
+        std::future::ready(if is_settled && has_interval { Ok(report) } else { Err(report) })
     })
     .await;
     for part in ["Tenant demo: 8 of 8 links found", "Tenant default: no recent data", "left out"] {
