@@ -1,4 +1,4 @@
-//! What changed for a suspect in the range or shortly before it: its version, restarts, and Kubernetes events.
+//! Finds new versions, restarts and Kubernetes events of a suspect, in the range or shortly before it.
 use std::collections::{BTreeMap, BTreeSet};
 
 use trine_store::go_string::quote;

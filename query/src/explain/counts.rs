@@ -94,7 +94,7 @@ pub(super) fn is_enough(now: f64, before: f64, exposure: &Steps, tests: usize) -
         || share(now, &exposure.now).chance_over(share(before, &exposure.before)) < RISE_RISK / tests as f64
 }
 
-/// As [`rise`], for lines and for the events of counters.
+/// Tests a [`rise`] of lines, or of the events of a counter.
 pub(super) fn rise_of_events(hits: &Steps, exposure: &Steps, factor: f64, tests: usize) -> Option<Rise> {
     if sum(&hits.now) < COUNT_MIN { None } else { rise(hits, exposure, factor, tests) }
 }

@@ -1,4 +1,4 @@
-//! Which services call which. Pure.
+//! The calls between services. Pure.
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Debug, Default, Clone)]

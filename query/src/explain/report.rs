@@ -13,7 +13,7 @@ pub struct Explanation {
     pub services: Vec<String>,
     /// Signals in which the subject has data. With none, its name, the tenant or the time is probably wrong.
     pub signals: Vec<Signal>,
-    /// What changed for the subject itself. Release 0.3.0 sends none.
+    /// The changes of the subject itself. Release 0.3.0 sends none.
     #[serde(default)]
     pub verdict: Verdict,
     /// At most three services, the likeliest first.

@@ -38,7 +38,7 @@ struct Trouble {
     verb: String,
     hits: Steps,
     evidence: Evidence,
-    /// How much it can matter to the subject, from 0 to 1.
+    /// Its importance to the subject, from 0 to 1.
     size: f64,
 }
 

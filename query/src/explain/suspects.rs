@@ -17,7 +17,7 @@ const FURTHER_KIND: f64 = 0.02;
 const STRONG: f64 = 0.62;
 const SECOND_MIN: f64 = 0.4;
 
-/// What a finding shows about a service.
+/// The kind of evidence that a finding is against a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Evidence {
     Saturation,
@@ -85,7 +85,7 @@ impl Blame {
     }
 }
 
-/// What is known besides the findings.
+/// The subject, its services and their calls.
 pub(super) struct Case<'a> {
     pub(super) services: &'a [String],
     /// The services of the subject itself.

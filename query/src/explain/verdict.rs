@@ -14,13 +14,13 @@ const FACTOR: f64 = 2.0;
 /// With fewer spans in a range, no share of them can be told from chance.
 const SPANS_MIN: f64 = 4.0;
 
-/// What the probes have learnt about the subject.
+/// The results of the probes for the subject itself.
 #[derive(Default)]
 pub(super) struct Judgement {
     pub(super) changes: Vec<Finding>,
     /// Such as "its value".
     compared: Vec<&'static str>,
-    /// Why something could not be compared.
+    /// The reason for a comparison that could not be made.
     pub(super) gap: Option<String>,
     /// Whether spans or metrics tell of the requests of the subject's services.
     pub(super) has_requests: bool,

@@ -1924,7 +1924,7 @@ export interface components {
             suspects?: components["schemas"]["Suspect"][];
             /** @description Probes that did not look at all their data. */
             unfinished: components["schemas"]["Unfinished"][];
-            /** @description What changed for the subject itself. Release 0.3.0 sends none. */
+            /** @description The changes of the subject itself. Release 0.3.0 sends none. */
             verdict?: components["schemas"]["ExplainVerdict"];
         };
         /**

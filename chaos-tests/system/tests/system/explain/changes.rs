@@ -1,4 +1,4 @@
-//! What changed for a suspect just before its trouble, and answers that cannot judge.
+//! New versions, restarts and events of a suspect, and answers that cannot judge.
 use serde_json::json;
 use trine_protocol::explain::Outcome;
 use trine_test_kit::Cluster;
