@@ -97,7 +97,7 @@ impl Origin<'_> {
             plot: Some(ask.plot(&rows, &steps)),
         };
         let found = Candidate::new(finding, *evidence, size * (1.0 + rise.strength) / 2.0).against(&operation.service);
-        Ok(Some(Candidate { key: operation.to_string(), needs_support: rise.recurs, ..found }))
+        Ok(Some(Candidate { key: format!("{noun} {operation}"), needs_support: rise.recurs, ..found }))
     }
 }
 

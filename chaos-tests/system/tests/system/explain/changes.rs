@@ -75,3 +75,26 @@ async fn the_verdict_says_what_it_cannot_judge_and_sees_requests_stop() {
         assert!(answer.verdict.state == state && answer.verdict.text.contains(text), "{name}: {}", summary(&answer));
     }
 }
+
+#[tokio::test]
+async fn failures_and_slow_requests_that_begin_in_one_operation_are_both_found() {
+    let node = Cluster::one(&[]).await;
+    let (tenant, outage) = (Tenant { http: &node.http, name: "default" }, Outage::plain());
+    let spans = (-6 * LENGTH_S + 1..LENGTH_S).map(|at_s| {
+        let (time_s, is_slow) = (outage.start_s + at_s, at_s > 0 && at_s % 2 == 0);
+        let end = format!("{time_s}{:03}000000", if is_slow { 900 } else { 20 + at_s.abs() % 7 });
+        json!({
+            "traceId": format!("{time_s:032x}"), "spanId": format!("{time_s:016x}"), "name": "send", "kind": 2,
+            "startTimeUnixNano": nanos(time_s), "endTimeUnixNano": end,
+            "status": {"code": if at_s > 0 && at_s % 10 == 0 { 2 } else { 0 }},
+        })
+    });
+    let resource = json!({"attributes": [attribute("service.name", "mailer")]});
+    let scopes = json!([{"spans": Vec::from_iter(spans)}]);
+    tenant.post("/v1/traces", json!({"resourceSpans": [{"resource": resource, "scopeSpans": scopes}]})).await;
+
+    let answer = tenant.explain(&outage.during(&[("service", "mailer")])).await;
+    for start in ["failures begin in mailer", "slow requests begin in mailer"] {
+        assert!(answer.findings.iter().any(|finding| finding.text.starts_with(start)), "{}", summary(&answer));
+    }
+}
