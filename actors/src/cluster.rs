@@ -78,7 +78,7 @@ pub use trine_raft::{Layer, Link, PeerZone};
 pub use crate::backup_jobs::BackupWish;
 pub use crate::balancer::status::resident_bytes;
 pub use crate::context::{LiveNodes, NotReady, Replayed};
-pub use access::TokenError;
+pub use access::{Credentials, TokenError};
 pub use deletions::{DeleteError, FoundTraces, LineDeleteError, NotApplied};
 pub use erasure::Erasure;
 pub use flush::Flushed;

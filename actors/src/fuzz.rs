@@ -263,6 +263,8 @@ fn sample() -> Vec<Command> {
             ends_ms: None,
         }),
         Command::RevokeToken { name: "t".to_owned() },
+        Command::ChangeAccess(meta::AccessChange::SetGrant { name: "g".to_owned(), grant: Some(Default::default()) }),
+        Command::ChangeAccess(meta::AccessChange::Logins(meta::LoginChange::Add(Default::default()))),
         Command::ChangeLineDeletes(meta::LineDeleteChange::Request(meta::LineDelete {
             id: 1,
             tenant: "t".to_owned(),
@@ -394,6 +396,7 @@ fn messages(bytes: &[u8]) {
     }
     drop(proto::SubmitRequest::decode(bytes));
     drop(proto::FragmentRequest::decode(bytes));
+    drop(trine_store::index::Restriction::decode(bytes));
     drop(proto::StatusReply::decode(bytes));
     drop(proto::HealingReply::decode(bytes));
     drop(proto::ScrubReply::decode(bytes));

@@ -11,12 +11,14 @@ mod error;
 mod export;
 mod folders;
 mod line_deletes;
+mod logins;
 mod machine;
 mod operations;
 mod origins;
 mod replace;
 mod restore;
 mod rewind;
+mod rights;
 mod rules;
 mod savings;
 mod scale_in;
@@ -47,12 +49,14 @@ pub(crate) use export::{
 pub use folders::Folders;
 pub(crate) use folders::{IdleFolder, Target};
 pub use line_deletes::{LineDelete, LineDeleteChange, LineDeleteState, LineDeletes};
+pub use logins::{LoginChange, LoginRecord, Logins};
 pub use machine::MetaMachine;
 pub use operations::{
     Balance, MoveRecord, MoveState, NewOperation, NodeOptions, Operation, OperationState, Steering, Why, Work,
 };
 pub use origins::{Aside, Origin, Recovery, Source};
 pub use restore::{NewRestore, RestoreRoute, Restored};
+pub use rights::{AccessChange, GrantRecord, Rights};
 pub use rules::{StoredGroup, StoredGroups};
 pub use savings::SavingsTable;
 pub(crate) use settings::log_policy;

@@ -54,6 +54,7 @@ mod tests {
     fn the_fields_of_windows_and_votes_are_fixed() {
         assert_eq!(hex(&SubmitRequest { wait_ms: Some(10), ..Default::default() }), "200a");
         assert_eq!(hex(&FragmentRequest { with_votes: true, ..Default::default() }), "6801");
+        assert_eq!(hex(&FragmentRequest { restriction: vec![1, 0].into(), ..Default::default() }), "72020100");
         assert_eq!(hex(&FragmentReply { item: Some(fragment_reply::Item::Votes(vec![7].into())) }), "220107");
     }
 

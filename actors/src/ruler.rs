@@ -49,7 +49,7 @@ use trine_query::rules::bulk::in_bulk;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_stored_group};
 use trine_query::rules::overlay::Overlay;
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Restrictions};
 use trine_store::fair::Pool;
 
 use crate::config::{RulerClock, RulerConfig};
@@ -496,6 +496,7 @@ impl Ruler {
     fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings {
         let ctx = QueryContext {
             tenant: tenant.clone(),
+            restrictions: Restrictions::NONE,
             // Each query gets its own.
             deadline: Instant::now().into_std(),
             strict: true,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::debug;
 use trine_query::promql::{self, InstantQuery, Value, VectorSample};
-use trine_query::scatter::{QueryContext, Scatter};
+use trine_query::scatter::{QueryContext, Restrictions, Scatter};
 use trine_store::go_string::quote;
 use trine_store::model::{Labels, Signal, Slot};
 use xxhash_rust::xxh3::xxh3_64;
@@ -142,6 +142,7 @@ impl ClusterEnv {
         let (deadline, memory) = (Instant::now().into_std() + patience, self.context.budget.queries.account());
         let ctx = QueryContext {
             tenant: tenant.clone(),
+            restrictions: Restrictions::NONE,
             deadline,
             strict: true,
             no_cache: true,

@@ -6,6 +6,7 @@ mod health;
 mod ingest;
 mod ledger;
 mod limits;
+mod logins;
 mod read;
 mod rules;
 mod savings;
@@ -20,6 +21,7 @@ pub use health::{Health, Troubles};
 pub use ingest::{Election, Ingest, ReplicaClaim, ShardPart, WriteError};
 pub use ledger::Accounts;
 pub use limits::{OverRate, TenantLimits};
+pub use logins::{Identity, Login, Logins};
 pub use read::Read;
 pub use rules::{BacktestEvent, NotStored, Rules};
 pub use savings::SavingsRules;
@@ -40,13 +42,15 @@ pub struct Backend {
     pub savings: Arc<dyn SavingsRules>,
     pub usage: Arc<dyn Usage>,
     pub views: Arc<dyn Views>,
+    pub logins: Arc<dyn Logins>,
 }
 
 impl Backend {
     /// Takes all handles from one value.
-    pub fn new<T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules + SavingsRules + Usage + Views>(
-        cluster: Arc<T>,
-    ) -> Self {
+    pub fn new<T>(cluster: Arc<T>) -> Self
+    where
+        T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules + SavingsRules + Usage + Views + Logins,
+    {
         Self {
             ingest: cluster.clone(),
             read: cluster.clone(),
@@ -57,7 +61,8 @@ impl Backend {
             rules: cluster.clone(),
             savings: cluster.clone(),
             usage: cluster.clone(),
-            views: cluster,
+            views: cluster.clone(),
+            logins: cluster,
         }
     }
 }

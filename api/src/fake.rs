@@ -221,6 +221,7 @@ impl Scatter for Views {
             .boxed();
         }
         let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(self.now_s * 1_000_000_000);
+        let limits = limits.restricted(ctx.restriction());
         if let Some(shard) = self.missing.filter(|_| ctx.strict) {
             let (node, error) = ("n1".into(), Some("down".to_owned()));
             let down = ShardAnswer { shard, node, error, ..ShardAnswer::default() };

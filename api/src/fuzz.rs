@@ -35,7 +35,7 @@ const NOW_MS: i64 = 1_700_000_000_000;
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 27] = [
+pub const TARGETS: [Decoder; 28] = [
     ("remote_write_v1", remote_write_v1),
     ("remote_write_v2", remote_write_v2),
     ("remote_read", remote_read),
@@ -63,6 +63,7 @@ pub const TARGETS: [Decoder; 27] = [
     ("times", times),
     ("tempo_params", tempo_params),
     ("http2_frames", http2_frames),
+    ("credentials", |bytes| [crate::access::fuzz, crate::identity::fuzz].iter().for_each(|decode| decode(bytes))),
 ];
 
 /// Good inputs of a target; none for one of another crate.
@@ -95,6 +96,15 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
             let custom = Histogram { schema: -53, custom: vec![0.5, 1.0, 2.0, 9.0], positive: side, ..h.clone() };
             vec![h.encode(), custom.encode(), b"\x0a\x06\x0a\x01a\x12\x01b\x11\0\0\0\0\0\0\xf0\x3f\x18\x05".to_vec()]
         }
+        "credentials" => [
+            "a:%7Benv%3D~%22dev%22%7D, b:{a!=\"\"}",
+            "trine_login_1_2_a",
+            "eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJhIn0.AA",
+            r#"{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB"},{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}]}"#,
+            r#"{"sub":"a","exp":1,"email":"a@b","email_verified":true}"#,
+        ]
+        .map(|text| text.as_bytes().to_vec())
+        .into(),
         "tempo_params" => [
             "q=%7B%7D&start=1&end=2&limit=5&spss=7",
             "tags=a%3D1%20b%3D%22x%20y%22&minDuration=1.5s&maxDuration=1h",

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! syslog                                   a protocol with listeners of its own
-//! server access credentials                listeners; the rights of routes; tokens
+//! server access                            listeners; the rights of routes
+//! identity credentials                     issuers and their JWTs; tokens, grants and logins
 //! mcp                                      tools for assistants, over the queries of the protocols
 //! savings deletions                        kept traces, usage and drop rules; requests to delete
 //! prom loki tempo otlp receivers           one protocol each
@@ -32,6 +33,7 @@ pub mod fake;
 #[doc(hidden)]
 pub mod fuzz;
 mod haste;
+pub mod identity;
 mod ingest;
 pub mod loki;
 mod mcp;

@@ -47,8 +47,8 @@ pub(crate) fn routes() -> Router<Api> {
 }
 
 fn admit(api: &Api, request: &Request) -> Result<(), ApiError> {
-    if has_other_origin(request) {
-        return Err(refuse_origin(request, "a page of another origin may not use MCP"));
+    if has_other_origin(request.headers(), request.uri()) {
+        return Err(refuse_origin(request.headers(), request.uri(), "a page of another origin may not use MCP"));
     }
     // A node that is not ready may not know the setting.
     api.check_ready()?;

@@ -1,4 +1,5 @@
 //! The steps around every request: connection, headers, tenant, parameters and reply.
+mod alerts;
 pub(crate) mod answer;
 mod blocked;
 pub(crate) mod call;

@@ -12,7 +12,7 @@ pub(crate) mod stopping;
 pub(crate) mod tails;
 pub(crate) mod tenant_config;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use trine_protocol::admin::AdminLedgerRow;
 use trine_query::memory::Account;
 use trine_query::savings::DropRule;
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Restrictions};
 use trine_store::fair::{Limit, Report};
 use trine_store::model::{Signal, Slot};
 use trine_store::shard::PartOutcome;
@@ -30,13 +30,13 @@ use self::idle_drops::IdleDrops;
 use self::last_refusals::LastRefusals;
 use self::latest::Latest;
 use self::notes::Notes;
-use self::notifications::Notifications;
+use self::notifications::{Active, Notifications};
 use self::places::Places;
 use self::running::{Listed, RunningQueries};
 use self::tails::Tails;
 use self::tenant_config::LimitedConfigs;
 use crate::backend::{
-    Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, SavingsRules, ShardPart, Usage, Views,
+    Accounts, Backend, Blocks, Deletions, Health, Ingest, Logins, Read, Rules, SavingsRules, ShardPart, Usage, Views,
 };
 use crate::config::ApiConfig;
 use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TOKENS, RefusedRequests};
@@ -46,6 +46,7 @@ use crate::decode::deltas::Deltas;
 use crate::decode::series_cache::SeriesCache;
 use crate::decode::snappy::Buffers;
 use crate::error::{ApiError, failures};
+use crate::identity::Issuers;
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
 
 /// Remote reads that are answered at a time, as in Prometheus. Others wait.
@@ -77,6 +78,7 @@ struct Inner {
     series_cache: SeriesCache,
     notifications: Notifications,
     access: ArcSwap<AccessTable>,
+    issuers: OnceLock<Issuers>,
     refused: RefusedRequests,
     audit: Audit,
     growths: Growths,
@@ -118,6 +120,7 @@ impl Api {
             series_cache,
             notifications: Notifications::default(),
             access: ArcSwap::default(),
+            issuers: OnceLock::new(),
             refused: RefusedRequests::default(),
             audit: Audit::default(),
             growths: Growths::default(),
@@ -166,6 +169,10 @@ impl Api {
 
     pub(crate) fn views(&self) -> &dyn Views {
         &*self.0.backend.views
+    }
+
+    pub(crate) fn logins(&self) -> &dyn Logins {
+        &*self.0.backend.logins
     }
 
     pub(crate) fn usage(&self) -> &dyn Usage {
@@ -235,6 +242,21 @@ impl Api {
     /// What whoever runs this node should know, and who listens.
     pub(crate) fn notifications(&self) -> &Notifications {
         &self.0.notifications
+    }
+
+    /// Looks at the node, and returns the notifications that last.
+    pub(crate) fn lasting_troubles(&self) -> Active {
+        self.0.notifications.look(self.health(), (&self.access(), self.issuers()), self.now_ns())
+    }
+
+    pub fn issuers(&self) -> &Issuers {
+        static NONE: LazyLock<Issuers> = LazyLock::new(Issuers::default);
+        self.0.issuers.get().unwrap_or(&NONE)
+    }
+
+    /// Lets the node trust issuers. Only the first call counts.
+    pub fn set_issuers(&self, issuers: Issuers) {
+        drop(self.0.issuers.set(issuers));
     }
 
     /// Tokens that count now, and what becomes of requests without one.
@@ -393,16 +415,17 @@ impl Api {
     }
 
     /// Context of a query that may run for `timeout_ms` or the server's limit, whichever is less.
-    /// It is not listed, so it is only for jobs and for the rounds of a listed tail.
+    /// It is not listed and sees all data, so it is only for jobs.
     pub(crate) fn query_context(&self, tenant: &Arc<str>, timeout_ms: Option<i64>, strict: bool) -> QueryContext {
-        self.listed_context(None, tenant, timeout_ms, strict)
+        self.listed_context(None, tenant, Restrictions::NONE, timeout_ms, strict)
     }
 
-    /// The same with the account of the request, if that is listed.
+    /// The same with the restrictions of a request, and with its account if it is listed.
     pub(crate) fn listed_context(
         &self,
         listed: Option<&Listed>,
         tenant: &Arc<str>,
+        restrictions: Restrictions,
         timeout_ms: Option<i64>,
         strict: bool,
     ) -> QueryContext {
@@ -411,6 +434,7 @@ impl Api {
         let deadline = Instant::now() + self.config().query_timeout(wanted);
         QueryContext {
             tenant: Arc::clone(tenant),
+            restrictions,
             deadline,
             strict,
             no_cache: false,

@@ -11,6 +11,7 @@ import urllib.request
 from collections.abc import Iterator
 
 START_TIMEOUT_S = 120
+IDLE_S = 5
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -36,6 +37,13 @@ class Process:
         self.check()
         # This is the id of clock_getcpuclockid(3). The ticks of /proc are too coarse for an idle process.
         return time.clock_gettime(~self.popen.pid << 3 | 2)
+
+    def wait_idle(self) -> None:
+        """Waits until the process has used less than a tenth of a core for some seconds."""
+        before_s = -1.0
+        while (now_s := self.cpu_s()) - before_s > IDLE_S / 10:
+            before_s = now_s
+            time.sleep(IDLE_S)
 
     def peak_mib(self) -> float:
         self.check()

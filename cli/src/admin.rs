@@ -11,6 +11,7 @@ mod cluster;
 mod demotion;
 mod expiry;
 mod follow;
+mod grants;
 mod healing;
 mod jobs;
 mod ledger;
@@ -43,6 +44,7 @@ use crate::client::runtime;
 use crate::error::Error;
 use crate::stop::Stop;
 
+pub(crate) use access::with_selectors;
 pub use cluster::StatusFlags;
 pub use limits::LimitsSystem;
 pub use metadata::RecoverMetadataFlags;
@@ -111,6 +113,10 @@ enum AdminCommand {
     Limits(limits::LimitsFlags),
     /// Create, list, rotate and revoke the tokens of clients.
     Token(access::TokenFlags),
+    /// Give rights to people and service accounts, by their claims.
+    Grant(grants::GrantFlags),
+    /// List the people who are signed in, or end their logins.
+    Logins(grants::LoginsFlags),
     /// Show whether requests need a token. Lists those that were refused, or would be.
     Access(access::AccessFlags),
     /// Older form of `trine check cluster`.
@@ -182,6 +188,8 @@ pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
             AdminCommand::Expiry(flags) => expiry::run(&client, flags).await,
             AdminCommand::Limits(flags) => limits::run(&client, flags, offline).await,
             AdminCommand::Token(flags) => access::run(&client, flags).await,
+            AdminCommand::Grant(flags) => grants::grant(&client, flags).await,
+            AdminCommand::Logins(flags) => grants::logins(&client, flags).await,
             AdminCommand::Access(flags) => access::access(&client, flags).await,
             AdminCommand::Check => check::run(&client).await,
             AdminCommand::Audit(flags) => audit::run(&client, flags).await,

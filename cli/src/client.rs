@@ -1,6 +1,7 @@
 //! Requests to one server, with errors that say what to do next.
 pub(crate) mod access;
 pub(crate) mod connection;
+pub(crate) mod logins;
 pub(crate) mod node;
 pub(crate) mod remote;
 pub(crate) mod sign_in;
@@ -123,6 +124,8 @@ impl Answer {
 pub(crate) struct Http<'a> {
     /// `None` sends no token, not even that of the environment.
     pub(crate) sign_in: Option<&'a SignIn>,
+    /// URL of the node, whose stored login counts if `sign_in` has no credentials.
+    pub(crate) url: Option<&'a str>,
     pub(crate) timeout: Option<Duration>,
     /// Whether `HTTP_PROXY` and `HTTPS_PROXY` count.
     pub(crate) follows_proxy: bool,
@@ -154,7 +157,7 @@ impl<'a> Http<'a> {
     }
 
     fn builder(self, tls: rustls::ClientConfig) -> Result<reqwest::ClientBuilder, Error> {
-        let headers = self.sign_in.map(SignIn::headers).transpose().map_err(Error::Query)?;
+        let headers = self.sign_in.map(|sign_in| sign_in.headers(self.url)).transpose().map_err(Error::Query)?;
         let mut builder = reqwest::Client::builder()
             .dns_resolver(crate::resolver::Resolver)
             .default_headers(headers.unwrap_or_default())
@@ -204,7 +207,8 @@ impl Client {
     /// A client of the node that `--url` names. The URL may have a password.
     pub(crate) fn with(url: &str, http: Http<'_>) -> Result<Self, Error> {
         let url = server_url(url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
-        Ok(Self { url, http: http.build()?, flag: "--url", tenant: None, is_strict: false, is_reader: true })
+        let http = Http { url: Some(&url), ..http }.build()?;
+        Ok(Self { url, http, flag: "--url", tenant: None, is_strict: false, is_reader: true })
     }
 
     /// Text for a request that the node did not answer.

@@ -84,6 +84,9 @@ pub struct GrafanaFlags {
     /// Environment variable of Grafana with a token for the cluster [default: TRINE_TOKEN if the cluster requires tokens].
     #[arg(long, value_name = "NAME", value_parser = variable, conflicts_with = "grafana_url")]
     pub(crate) token_variable: Option<String>,
+    /// Let the data sources send the identity of Grafana's user in place of a token. Traces then do not stream.
+    #[arg(long, conflicts_with = "token_variable")]
+    pub(crate) forward_identity: bool,
     /// Environment variable of Grafana that gives the data sources of `default` another tenant, if it is set.
     #[arg(long, value_name = "NAME", value_parser = variable, conflicts_with = "grafana_url")]
     pub(crate) tenant_variable: Option<String>,
@@ -146,8 +149,16 @@ async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
     out::note(format_args!("Scrape intervals: {}. --scrape-interval sets another.", intervals.join(", ")))?;
     let watched = watched_tenant(&client, &tenants, &overview, range_ms).await?;
     let dashboards = dashboards::all(watched, &ui.url);
-    let token_variable = flags.token_variable.as_deref().or(overview.access.required.then_some(TOKEN_VARIABLE));
-    let connection = Connection { url, token_variable, tenant_variable: flags.tenant_variable.as_deref() };
+    let needs_token = overview.access.required && !flags.forward_identity;
+    let token_variable = flags.token_variable.as_deref().or(needs_token.then_some(TOKEN_VARIABLE));
+    let (tenant_variable, forwards_identity) = (flags.tenant_variable.as_deref(), flags.forward_identity);
+    let connection = Connection { url, token_variable, tenant_variable, forwards_identity };
+    if forwards_identity {
+        out::note(
+            "Grafana must sign its users in at an issuer of the cluster, with use_refresh_token and with groups in the ID \
+             token. Its own alert rules carry no identity, so use the rules of Trine.",
+        )?;
+    }
     if let Some(grafana) = grafana {
         return grafana.store(&tenants, &connection, &dashboards).await;
     }

@@ -35,6 +35,7 @@ pub mod grafana;
 pub mod import;
 pub mod inspect;
 pub mod keep;
+pub mod login;
 pub mod man;
 pub mod moment;
 pub mod out;

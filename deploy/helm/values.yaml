@@ -118,6 +118,11 @@ access:
   existingSecret: ""
   # Entry of the Secret that has the token.
   key: token
+  # Secret whose entry `client-secret` belongs to config.access.sign_in.client_id: see docs/operations/sign-in.md.
+  signInSecret: ""
+  # Rights of people and service accounts, by name. The cluster knows each as helm.NAME, and loses it when it leaves this map.
+  #   shop: {issuer: company, claims: [groups=shop], scopes: [read], tenants: [prod], only: ['{namespace="shop"}']}
+  grants: {}
 
 service:
   type: ClusterIP
@@ -193,6 +198,8 @@ agent:
   tenant: ""
   # Secret whose entry `token` has the scope ingest, once clients need a token.
   existingSecret: ""
+  # Send a token of the agents' service account instead, which Kubernetes renews. Adds the issuer `pods` and a grant.
+  serviceAccountToken: false
   # Promtail's configuration file, as text. It needs no `clients`. Empty: all pods, with the labels of Promtail's chart.
   config: ""
   metrics:

@@ -38,6 +38,11 @@ NAME = "[a-z]([-a-z0-9]{0,61}[a-z0-9])?"
 FILE = {"type": ["string", "object"]}
 PORT = {"type": "integer", "minimum": 1, "maximum": 65535}
 ALIAS = closed({"name": text(NAME), "port": PORT, "listener": {"type": "string"}}) | {"required": ["name", "port", "listener"]}
+GRANT = closed(
+    {"issuer": {"type": "string"}, "claims": items(text("[^=]+=.+")) | {"minItems": 1}}
+    | {"scopes": items(one_of("read", "ingest", "rules", "write", "delete", "admin"))}
+    | {key: items({"type": "string"}) for key in ["tenants", "only"]}
+) | {"required": ["issuer", "claims", "scopes"]}
 # `helm upgrade --reuse-values` keeps the defaults of the earlier chart. So the templates must do without each later value.
 LATER = {
     "nameOverride",
@@ -55,6 +60,8 @@ LATER = {
     "defaultIds",
     "kubernetesEvents",
     "service.trafficDistribution",
+    "access.signInSecret",
+    "agent.serviceAccountToken",
 }
 # Many charts ask users to remove this value when they set minAvailable.
 OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
@@ -70,6 +77,7 @@ FORMS: dict[str, Object] = {
     **{f"retention.{signal}": text(f"|forever|{DURATION}") for signal in ["metrics", "logs", "traces"]},
     "settings": {"type": "object", "additionalProperties": SCALAR},
     "access.mode": one_of("", "off", "observe", "required"),
+    "access.grants": {"type": "object", "propertyNames": text(r"[-\w.@]{1,90}"), "additionalProperties": GRANT},
     "service.type": one_of("ClusterIP", "NodePort", "LoadBalancer"),
     "service.trafficDistribution": one_of("", "PreferClose", "PreferSameZone", "PreferSameNode"),
     "ingress.hosts": items({"type": "string"}),
@@ -120,7 +128,7 @@ def plain(default: Any) -> Object:
 def config_schema() -> Object:
     """All keys of trine.toml, from the generated reference."""
     sections: dict[str, Object] = {}
-    for name, page in re.findall(r"^## `\[(\w+)\]`\n(.*?)(?=^## |\Z)", (ROOT / "docs/config.md").read_text(), re.M | re.S):
+    for name, page in re.findall(r"^## `\[([\w.]+)\]`\n(.*?)(?=^## |\Z)", (ROOT / "docs/config.md").read_text(), re.M | re.S):
         keys: Object = {}
         for key, written in re.findall(r"^\| `(\w+)` \| `(.*?)` \|", page, re.M):
             default = json.loads(written)
@@ -134,7 +142,13 @@ def config_schema() -> Object:
                 keys[key] = {"type": "object", "additionalProperties": SCALAR}
             else:
                 keys[key] = plain(default)
-        sections[name] = closed(keys)
+        match name.split("."):
+            case [outer, inner, "NAME"]:
+                sections[outer]["properties"][inner] = {"type": "object", "additionalProperties": closed(keys)}
+            case [outer, inner]:
+                sections[outer]["properties"][inner] = closed(keys)
+            case _:
+                sections[name] = closed(keys)
     return closed(sections)
 
 

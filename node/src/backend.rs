@@ -2,6 +2,7 @@
 pub(crate) mod access;
 mod admin;
 mod chains;
+pub(crate) mod issuers;
 pub(crate) mod kubernetes_events;
 mod limits;
 mod rules;
@@ -58,7 +59,7 @@ impl ClusterBackend {
     fn expiring(&self) -> Vec<String> {
         let now_ms = u64::try_from(now_ms()).unwrap_or(0);
         let is_near = |token: &&meta::TokenRecord| (now_ms..now_ms + EXPIRY_NOTICE_MS).contains(&token.ends_ms);
-        self.cluster.tokens().0.iter().filter(is_near).map(|token| token.name.clone()).collect()
+        self.cluster.credentials().tokens.iter().filter(is_near).map(|token| token.name.clone()).collect()
     }
 }
 

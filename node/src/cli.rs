@@ -24,6 +24,7 @@ use trine_cli::grafana::GrafanaFlags;
 use trine_cli::import::ImportFlags;
 use trine_cli::inspect::InspectFlags;
 use trine_cli::keep::KeepFlags;
+use trine_cli::login::{LoginFlags, WhoamiFlags};
 use trine_cli::man::ManFlags;
 use trine_cli::query::QueryFlags;
 use trine_cli::rules::RulesFlags;
@@ -128,6 +129,12 @@ pub(crate) enum Command {
     Compare(Box<CompareFlags>),
     /// Give Grafana data sources, links and dashboards for a cluster.
     Grafana(Box<GrafanaFlags>),
+    /// Sign in with your company's account. Later commands use the login, unless they have a token.
+    Login(LoginFlags),
+    /// End the login of `trine login`.
+    Logout(LoginFlags),
+    /// Show your identity and your rights.
+    Whoami(WhoamiFlags),
     /// Check a configuration, rule files, or a running cluster.
     Check(CheckFlags),
     /// Measure a server's throughput, CPU, memory and disk space.

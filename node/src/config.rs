@@ -15,6 +15,7 @@ use crate::address::listen_address;
 use crate::error::Error;
 use crate::memory;
 
+mod access;
 mod check;
 #[cfg(test)]
 mod deployed_tests;
@@ -31,6 +32,7 @@ mod sections;
 mod settings;
 mod weak;
 
+pub(crate) use access::{AccessConfig, FirstMode};
 pub(crate) use secrets::shown_file;
 pub(crate) use sections::*;
 
@@ -69,7 +71,9 @@ pub(crate) const UDP_LISTENERS: [&str; 4] =
     ["listen.gossip", "listen.syslog_udp", "listen.jaeger_compact", "listen.jaeger_binary"];
 
 /// Keys whose value is text even where it looks like a number: a key of digits, a node named `7`.
-const TEXT_KEYS: [&str; 20] = [
+const TEXT_KEYS: [&str; 22] = [
+    "access.sign_in.issuer",
+    "access.sign_in.client_id",
     "cluster.key",
     "cluster.second_key",
     "cluster.certificate_name",
@@ -191,9 +195,9 @@ impl Config {
     }
 
     /// (key, value) of every file that a node reads at its start.
-    pub(crate) fn input_files(&self) -> [(&'static str, &Path); 10] {
+    pub(crate) fn input_files(&self) -> impl Iterator<Item = (String, &Path)> {
         let Self { cluster, tls, .. } = self;
-        [
+        let fixed: [(&str, &Path); 10] = [
             ("cluster.key_file", &cluster.key_file),
             ("cluster.second_key_file", &cluster.second_key_file),
             ("cluster.certificate_file", &cluster.certificate_file),
@@ -204,7 +208,8 @@ impl Config {
             ("tls.key_file", &tls.key_file),
             ("tls.client_authority_file", &tls.client_authority_file),
             ("prometheus.config_file", Path::new(&self.prometheus.config_file)),
-        ]
+        ];
+        fixed.into_iter().map(|(key, file)| (key.to_owned(), file)).chain(self.access.issuer_files())
     }
 
     /// (key, value) of every listener.
@@ -232,6 +237,10 @@ impl Config {
 
 /// Key of an environment variable without its prefix: sections and keys are lower case, names below them stay as they are.
 fn key_of(variable: &str) -> String {
+    // The only section with sections below it.
+    if variable.starts_with("ACCESS__") {
+        return variable.to_lowercase().replace("__", ".");
+    }
     let part = |(n, part): (usize, &str)| if n < 2 { part.to_lowercase() } else { part.to_owned() };
     variable.splitn(3, "__").enumerate().map(part).collect::<Vec<_>>().join(".")
 }
@@ -313,6 +322,7 @@ mod tests {
             ("RETENTION__TENANTS_S__TeamA", "retention.tenants_s.TeamA"),
             ("RETENTION__TENANTS_S__a__B", "retention.tenants_s.a__B"),
             ("NODE__MEMORY_BYTES", "node.memory_bytes"),
+            ("ACCESS__SIGN_IN__CLIENT_ID", "access.sign_in.client_id"),
             ("NODE", "node"),
         ] {
             assert_eq!(key_of(variable), key);

@@ -43,6 +43,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let tls = tls::load(&config.tls, &expiry)?;
     // Before the cluster starts, because a mistake in these files must not leave a founded cluster behind.
     let own_tokens = config.own_tokens()?;
+    let issuers = backend::issuers::load(&config.access)?;
     let audit_file = audit::AuditFile::open(&config.access.audit_file)?;
     let families = config.families().await;
     let (mut listeners, mut sockets) = (Vec::new(), Vec::new());
@@ -82,6 +83,9 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     cluster.share_notes(Arc::new(backend::usage::Notes(api.clone())));
     // Before any listener serves: nobody is let in by accident.
     api.set_access(backend::access::at_start(&cluster, &own_tokens));
+    api.set_issuers(issuers);
+    let of_issuers = api.clone();
+    let refreshing = tokio::spawn(async move { of_issuers.issuers().refresh().await });
     cluster.share_event_sink(Arc::new(backend::kubernetes_events::Sink(api.clone())));
     let (end_trail, ends) = watch::channel(false);
     let mut auditing = tokio::spawn(audit::keep(backend.clone(), &api, config.node.name.clone(), audit_file, &ends));
@@ -155,6 +159,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     }
     receiving.abort_all();
     following.abort();
+    refreshing.abort();
     between_nodes.abort();
     if let Some(task) = certificates {
         task.abort();

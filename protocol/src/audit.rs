@@ -12,7 +12,7 @@ pub struct AuditRecord {
     /// Time of the request, in ns. The log line has it, too.
     #[serde(skip)]
     pub time_ns: i64,
-    /// Name of the token; empty if there was none, or an unknown one.
+    /// Name of the token, or `NAME (ISSUER:SUBJECT)` for a person. Empty without valid credentials.
     pub user: String,
     pub from: Option<IpAddr>,
     /// Method and path.

@@ -32,3 +32,4 @@ pub mod tenant;
 pub mod text;
 pub mod usage;
 pub mod views;
+pub mod whoami;

@@ -39,7 +39,7 @@ pub struct Access {
     /// Whether requests need a token.
     #[schema(required)]
     pub required: bool,
-    /// Name of the caller's token.
+    /// Name of the caller's token, or of the person.
     #[schema(required)]
     pub token: Option<String>,
     #[schema(required)]
@@ -60,6 +60,9 @@ pub struct Access {
 pub struct Tenant {
     #[schema(required)]
     pub name: String,
+    /// Whether the caller may read only a part of the data. It then gets no counts and no refusals.
+    #[schema(required)]
+    pub restricted: bool,
     #[schema(required)]
     pub samples: u64,
     #[schema(required)]

@@ -19,7 +19,7 @@ use trine_query::fragment_items;
 use trine_query::helpers::Helpers;
 use trine_query::memory::Account;
 use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Value};
-use trine_query::scatter::{Item, QueryContext, Scatter};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{MetricsPartBuilder, PartRef};
@@ -213,7 +213,12 @@ fn timed<T>(once: impl Fn() -> T, alone: bool) -> Duration {
 async fn ask(scatter: &Arc<dyn Scatter>, query: &str, range: (i64, i64), step_ms: i64) -> Result<Answer> {
     let ctx = QueryContext {
         strict: true,
-        ..QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
+        ..QueryContext::new(
+            Arc::from(TENANT),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(60),
+            Account::unbounded(),
+        )
     };
     let (query, lookback_ms, limit) = (query.to_owned(), promql::LOOKBACK_MS_DEFAULT, 0);
     if step_ms == 0 {

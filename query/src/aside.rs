@@ -198,10 +198,16 @@ mod tests {
 
     use super::*;
     use crate::memory::Account;
+    use crate::scatter::Restrictions;
     use crate::slots::Slots;
 
     fn context(timeout_s: u64) -> QueryContext {
-        QueryContext::new("t".into(), Instant::now() + Duration::from_secs(timeout_s), Account::unbounded())
+        QueryContext::new(
+            "t".into(),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(timeout_s),
+            Account::unbounded(),
+        )
     }
 
     #[tokio::test]

@@ -5,9 +5,11 @@ pub mod set;
 mod trace_id;
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use trine_store::index::Restriction;
 
 use self::set::Sets;
 use crate::error::Result;
@@ -59,6 +61,8 @@ pub struct FragmentLimits {
     pub now_ns: i64,
     /// The values that filters across signals let through.
     pub sets: Sets,
+    /// The series and streams that the reader may see.
+    pub restriction: Option<Arc<Restriction>>,
 }
 
 impl FragmentLimits {
@@ -74,6 +78,7 @@ impl FragmentLimits {
             read_samples_max: u64::MAX,
             now_ns: i64::MAX,
             sets: Sets::default(),
+            restriction: None,
         }
     }
 
@@ -86,6 +91,11 @@ impl FragmentLimits {
     /// The same with threads that may take shards over.
     pub fn with_helpers(self, helpers: Helpers) -> Self {
         Self { helpers, ..self }
+    }
+
+    /// The same for a reader who may see only some data.
+    pub fn restricted(self, restriction: Option<&Arc<Restriction>>) -> Self {
+        Self { restriction: restriction.cloned(), ..self }
     }
 
     /// The same with the node's time.

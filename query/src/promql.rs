@@ -42,7 +42,7 @@ pub use counts::StepCounts;
 pub use demand::{Cost, Demand};
 pub use engine::{InstantQuery, RangeQuery, instant, instant_within, range, range_within};
 pub use metadata::{FamilyMetadata, Metadata, label_names, label_values, metric_metadata, series};
-pub use parser::parse_selector;
+pub use parser::{parse_matchers, parse_selector};
 pub(crate) use plan::{info_names, shortest_window_ms};
 pub use plan::{reach_ms, read_range_ms};
 pub use records::{Found, SeriesRecords, latest, records, selectors};

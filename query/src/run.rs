@@ -24,6 +24,9 @@ pub fn run_fragment(
     let limits = &*limits.for_fragment(fragment)?;
     let revealed = reveal::views(fragment, shards)?;
     let shards = revealed.as_deref().unwrap_or(shards);
+    let restricted: Option<Vec<Arc<ShardView>>> =
+        limits.restriction.as_ref().map(|only| shards.iter().map(|view| Arc::new(view.restricted(only))).collect());
+    let shards = restricted.as_deref().unwrap_or(shards);
     let mut held = |frame: Bytes| sink(memory::hold(&limits.memory, frame)?);
     match fragment.language {
         Language::PromQl => promql::local::run(&fragment.payload, tenant, shards, limits, &mut held),

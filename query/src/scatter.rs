@@ -7,7 +7,7 @@ use futures::stream::BoxStream;
 use trine_store::index::Matcher;
 
 pub use crate::completeness::{Completeness, ShardAnswer};
-pub use crate::context::QueryContext;
+pub use crate::context::{QueryContext, Restrictions};
 use crate::error::Result;
 use crate::fragment::Fragment;
 use crate::fragment::filter::{Filter, not_allowed};

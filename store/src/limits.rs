@@ -17,7 +17,7 @@ pub use traces::{DeleteTraces, HiddenTraces, TraceIds};
 
 use self::tenants::CLOSED;
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
-use crate::index::{MatchOp, Matcher};
+use crate::index::{Matcher, read_matcher};
 use crate::model::tenant::kind_of;
 use crate::model::{STORED_TENANT_BYTES_MAX, Signal};
 use crate::slots::Share;
@@ -163,15 +163,7 @@ fn decode_matchers(r: &mut Reader<'_>) -> Result<Vec<Matcher>, Error> {
     if n > DeleteSeries::MATCHERS_MAX {
         return Err(Error::Invalid { what: "matchers count", at });
     }
-    (0..n).map(|_| matcher(r)).collect()
-}
-
-fn matcher(r: &mut Reader<'_>) -> Result<Matcher, Error> {
-    let at = r.position();
-    let op = r.u8("matcher")?;
-    let op = MatchOp::from_u8(op).ok_or(Error::Unknown { what: "matcher", value: u64::from(op), at })?;
-    let (name, value) = (r.str("matcher name")?, r.str("matcher value")?);
-    Matcher::new(name, op, value).map_err(|_| Error::Invalid { what: "matcher pattern", at })
+    (0..n).map(|_| read_matcher(r)).collect()
 }
 
 /// A deletion at a position of the shard's log: it concerns what was written before, and nothing that comes after.
@@ -267,6 +259,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::index::MatchOp;
 
     #[test]
     fn the_stream_rules_of_all_tenants_leave_companions_out() {

@@ -238,8 +238,9 @@ pub(crate) async fn plan_restore(
     })
     .await?;
     let (from, backup) = (directory.name(), point.base.id.clone());
-    // The tables of a lower level have no locks, so a deleted tenant would return.
-    if tables.state.tenant_deletions.locks().next().is_some() && level < Level::FOURTH {
+    // The tables of a lower level have no locks and no selectors: a deleted tenant would return, and a token read all.
+    let has_locks = tables.state.tenant_deletions.locks().next().is_some();
+    if (has_locks || !tables.state.rights.selectors.is_empty()) && level < Level::FOURTH {
         return Err(BackupError::AboveCluster { backup, level: Level::FOURTH.number(), cluster: level });
     }
     if (!problems.is_empty() || deletions.has_traces()) && level < Level::THIRD {

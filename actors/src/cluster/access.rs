@@ -1,4 +1,4 @@
-//! Tokens of clients, and what nodes tell each other of their use.
+//! Tokens, grants and logins of clients, and what nodes tell each other of their use.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use crate::context::TellAccess;
 use crate::context::ask::parts_by_name;
 use crate::error::PeerError;
 use crate::host::level::Level;
-use crate::meta::{self, Command, MetaState, Rotation, Setting, TokenRecord, Tokens};
+use crate::meta::{self, AccessChange, Command, Logins, MetaState, Rights, Rotation, Setting, TokenRecord, Tokens};
 use crate::rpc::proto;
 
-/// Reason for not changing a token.
+/// Reason for not changing a token, grant or login.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// The cluster's level has no tokens yet, or not these scopes.
@@ -24,23 +24,43 @@ pub enum TokenError {
 /// Interval between two looks at the progress of the metadata.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
 
-/// Number of the tokens' changes, and the value of [`Setting::AccessMode`].
-fn version(state: &MetaState) -> (u64, u64) {
-    let mode = state.settings.as_ref().map_or(0, |table| table.rows.get(None, Setting::AccessMode));
-    (state.tokens.changes(), mode)
+/// The tables against which a node checks its requests.
+#[derive(Clone, Debug, Default)]
+pub struct Credentials {
+    pub tokens: Arc<Tokens>,
+    pub rights: Arc<Rights>,
+    pub logins: Arc<Logins>,
+    /// The value of [`Setting::AccessMode`].
+    pub mode: u64,
+    /// Whether all nodes obey restrictions.
+    pub has_restrictions: bool,
+}
+
+impl Credentials {
+    fn of(state: &MetaState) -> Self {
+        Self {
+            tokens: state.tokens.clone(),
+            rights: state.rights.clone(),
+            logins: state.logins.clone(),
+            mode: state.settings.as_ref().map_or(0, |table| table.rows.get(None, Setting::AccessMode)),
+            has_restrictions: state.level >= Level::FOURTH,
+        }
+    }
+
+    fn version(&self) -> (u64, u64, u64, bool) {
+        (self.tokens.changes(), self.logins.changes(), self.mode, self.has_restrictions)
+    }
 }
 
 impl Cluster {
-    /// All tokens, and the mode of authentication.
-    pub fn tokens(&self) -> (Arc<Tokens>, u64) {
-        let state = self.context.meta();
-        (state.tokens.clone(), version(&state).1)
+    pub fn credentials(&self) -> Credentials {
+        Credentials::of(&self.context.meta())
     }
 
-    /// The same once this node has the metadata, and they differ from `known`: the number of the tokens' changes, and the mode.
-    pub async fn tokens_after(&self, known: Option<(u64, u64)>) -> (Arc<Tokens>, u64) {
-        self.metadata_after(|state| Some(version(state)) != known, |state| (state.tokens.clone(), version(state).1))
-            .await
+    /// The same once this node has the metadata, and they differ from `known`.
+    pub async fn credentials_after(&self, known: Option<&Credentials>) -> Credentials {
+        let known = known.map(Credentials::version);
+        self.metadata_after(|state| Some(Credentials::of(state).version()) != known, Credentials::of).await
     }
 
     /// Waits until this node has the metadata of now: what it had when it stopped may lack a revocation. Returns after `patience` if
@@ -70,11 +90,20 @@ impl Cluster {
         self.change_tokens(Level::SECOND, &Command::RevokeToken { name: name.to_owned() }).await
     }
 
+    /// Changes restricted tokens, grants or logins. Returns once this node knows the change.
+    pub async fn change_access(&self, change: AccessChange) -> Result<(), TokenError> {
+        self.change_tokens(Level::FOURTH, &Command::ChangeAccess(change)).await
+    }
+
     async fn change_tokens(&self, level: Level, command: &Command) -> Result<(), TokenError> {
         if self.context.meta().level < level {
             return Err(unfinished(&self.context).await.into());
         }
-        self.change_table(command, |state| state.tokens.changes()).await?;
+        let changes = |state: &MetaState| match command {
+            Command::ChangeAccess(AccessChange::Logins(_)) => state.logins.changes(),
+            _ => state.tokens.changes(),
+        };
+        self.change_table(command, changes).await?;
         Ok(())
     }
 

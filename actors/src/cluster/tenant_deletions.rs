@@ -101,7 +101,9 @@ impl Cluster {
         let ruler = &self.context.config.ruler;
         let has_files = ruler.config_file.is_some() || ruler.operator.is_some();
         let has_rules = contents.rule_groups > 0 || (has_files && ruler.tenant == tenant);
-        let has_patterns = meta.tokens.iter().flat_map(|token| &token.tenants).any(|name| name.contains('*'));
+        let of_grants = meta.rights.grants.values().flat_map(|grant| &grant.tenants);
+        let has_patterns =
+            meta.tokens.iter().flat_map(|token| &token.tenants).chain(of_grants).any(|name| name.contains('*'));
         let mut requests = meta.line_deletes.requests().iter().filter(|request| request.tenant == tenant);
         let has_requests = requests.any(|request| request.is_in_shards() || meta.has_made_backups());
         let has_spreads = meta.places.spreads.iter().any(|row| row.tenant == tenant);
@@ -120,7 +122,7 @@ impl Cluster {
                 has_rules,
                 "its alerts and silences in the Alertmanagers, and the state of a rule group whose node is down",
             ),
-            (has_patterns, "tokens with a pattern that fits the name; they count again once you release it"),
+            (has_patterns, "tokens and grants with a pattern that fits the name; they count again once you release it"),
             (
                 has_requests,
                 "the queries and trace ids of its earlier deletions, if these are open or the cluster has backups",

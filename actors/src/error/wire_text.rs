@@ -140,6 +140,10 @@ worded! {
         UnknownToken { name: String } = "there is no token {name:?}",
         TokensFull { tokens_max: usize, tenants_max: usize } =
             "at most {tokens_max} tokens with {tenants_max} tenants each are possible",
+        SelectorsFull { bytes_max: usize } = "the selectors of all tokens may have {bytes_max} bytes; revoke some tokens first",
+        UnknownGrant { name: String } = "there is no grant {name:?}",
+        GrantsFull { grants_max: usize, bytes_max: usize } =
+            "at most {grants_max} grants with {bytes_max} bytes in all are possible; remove some of them first",
         /// The node's release does not know the cluster's feature level, or the one that is asked for.
         BelowLevel { name: String, version: String, level: u32 } =
             "node {name:?} runs release {version:?}, which does not know feature level {level}",

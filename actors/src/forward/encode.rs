@@ -209,7 +209,7 @@ impl Records {
 /// Requests with the metadata of recent metrics, each with the number of its metrics.
 pub(super) fn metadata(view: &MetricsView, tenant: &str, families_max: usize) -> Result<Vec<(Vec<u8>, usize)>> {
     let blocks = view.blocks.last().cloned().into_iter().collect();
-    let recent = MetricsView { blocks, heads: view.heads.clone(), limits: view.limits.clone() };
+    let recent = MetricsView { blocks, heads: view.heads.clone(), limits: view.limits.clone(), restriction: None };
     let mut requests: Vec<(Vec<u8>, usize)> = Vec::new();
     for (name, family) in recent.metadata(tenant, None)? {
         let open = requests.pop_if(|(request, count)| *count < families_max && request.len() < REQUEST_BYTES_MAX);

@@ -12,7 +12,7 @@ use trine_query::keep::{Copied, Found, Frame, LinesAsk, Rule, Target, TracesAsk}
 use trine_query::logql::local::kept_lines_fragment;
 use trine_query::memory::Exceeded;
 use trine_query::savings::KeepRule;
-use trine_query::scatter::{Item, QueryContext, Scatter};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter};
 use trine_query::traceql::keep_fragment;
 use trine_query::{Error, Result};
 use trine_raft::Readers;
@@ -106,8 +106,10 @@ impl Copier {
         // An answer of another node does not tell damage from an outage of its bucket.
         let strict = !leniency.damage || self.context.meta().tier.is_enabled || self.context.cold.is_used();
         let slots = self.context.query_slots.clone();
-        let mut job =
-            Job::new(self, QueryContext { strict, slots, ..QueryContext::new(tenant.clone(), deadline, memory) });
+        let mut job = Job::new(
+            self,
+            QueryContext { strict, slots, ..QueryContext::new(tenant.clone(), Restrictions::NONE, deadline, memory) },
+        );
         job.leniency = leniency;
         let target = Some(job.target.clone());
         let mut ask = TracesAsk {

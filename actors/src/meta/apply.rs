@@ -157,6 +157,7 @@ impl MetaState {
             Command::RotateToken(rotation) => replied(self.rotate_token(rotation)),
             Command::RevokeToken { name } => replied(self.revoke_token(&name)),
             Command::ChangeLineDeletes(change) => replied(self.change_line_deletes(change)),
+            Command::ChangeAccess(change) => replied(self.change_access(change)),
             Command::ChangeTenantDeletion { id, change } => replied(self.change_tenant_deletion(id, change)),
             Command::EndTask { id, at_ms, outcome } => self.end_task(&id, at_ms, outcome),
             Command::StopBackups => self.stop_backups(),

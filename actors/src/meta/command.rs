@@ -250,6 +250,8 @@ pub enum Command {
         id: u64,
         change: super::TenantChange,
     },
+    /// Changes restricted tokens, grants or logins. From level 4 on.
+    ChangeAccess(super::AccessChange),
 }
 
 /// Answer to a command.

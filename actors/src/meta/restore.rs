@@ -118,7 +118,7 @@ impl MetaState {
         self.balance.leaders.clear();
     }
 
-    fn take_tables(&mut self, backup: Self, from: String, at_ms: u64) {
+    pub(super) fn take_tables(&mut self, backup: Self, from: String, at_ms: u64) {
         // The pattern names every field, so that the compiler asks about a new one.
         let Self {
             mut places,
@@ -131,6 +131,9 @@ impl MetaState {
             views,
             savings,
             tenant_deletions,
+            rights,
+            // People sign in again.
+            logins: _,
             // The caller has taken these.
             slots: _,
             restore_allows_missing: _,
@@ -155,6 +158,7 @@ impl MetaState {
             backups: _,
             folders: _,
             restored: _,
+            held_rights: _,
             splits: _,
             origins: _,
             aside: _,
@@ -169,6 +173,9 @@ impl MetaState {
         Arc::make_mut(&mut self.line_deletes).restart_wipes();
         self.tenant_deletions = tenant_deletions;
         Arc::make_mut(&mut self.tenant_deletions).restart_removals();
+        if self.level >= Level::FOURTH {
+            self.held_rights = rights;
+        }
         let mut access_mode = 0;
         if let (Some(own), Some(restored)) = (&mut self.settings, settings) {
             access_mode = restored.rows.get(None, Setting::AccessMode);
@@ -182,18 +189,22 @@ impl MetaState {
         self.restored = Some(Restored { from, at_ms, is_confirmed: false, held_tokens: tokens, access_mode });
     }
 
-    /// Lets alerts go out, and the restored tokens count. A token of the new cluster keeps its name.
+    /// Lets alerts go out, and the restored tokens and grants count. Those of the new cluster keep their names.
     pub(super) fn confirm_restore(&mut self) -> Result<Reply, Refusal> {
         let restored = self.restored.as_mut().ok_or(Refusal::NotRestored)?;
         if std::mem::replace(&mut restored.is_confirmed, true) {
             return Ok(Reply::Done);
         }
         let held = std::mem::take(&mut restored.held_tokens);
+        let access_mode = restored.access_mode;
+        let held_rights = std::mem::take(&mut self.held_rights);
+        Arc::make_mut(&mut self.rights).adopt(&held_rights, &self.tokens);
         Arc::make_mut(&mut self.tokens).adopt(&held);
         if let Some(table) = &mut self.settings {
-            let mode = table.rows.get(None, Setting::AccessMode).max(restored.access_mode);
+            let mode = table.rows.get(None, Setting::AccessMode).max(access_mode);
             table.rows.cluster.insert(Setting::AccessMode, SettingValue::Number(mode));
         }
+        self.drop_unused_selectors();
         Ok(Reply::Done)
     }
 }

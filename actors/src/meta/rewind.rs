@@ -67,6 +67,7 @@ impl MetaState {
         self.elections.rewind(&mut rewind);
         Arc::make_mut(&mut self.savings).rewind(&mut rewind);
         Arc::make_mut(&mut self.tokens).rewind(&mut rewind);
+        Arc::make_mut(&mut self.logins).rewind(&mut rewind);
         rewind.moved > 0
     }
 }

@@ -245,6 +245,14 @@ pub struct MetaState {
     /// From level 4 on.
     #[serde(skip)]
     pub tenant_deletions: Arc<super::TenantDeletions>,
+    /// This and what follows is of level 4.
+    #[serde(skip)]
+    pub rights: Arc<super::Rights>,
+    /// The rights of a restored backup, until the confirmation.
+    #[serde(skip)]
+    pub held_rights: Arc<super::Rights>,
+    #[serde(skip)]
+    pub logins: Arc<super::Logins>,
 }
 
 impl MetaState {

@@ -265,11 +265,13 @@ impl MetaState {
     }
 
     /// Spread streams stay, because the places of lines must never change (P3).
-    fn forget_tenant(&mut self, tenant: &str) {
+    pub(super) fn forget_tenant(&mut self, tenant: &str) {
         Arc::make_mut(&mut self.rules).forget_tenant(tenant);
         Arc::make_mut(&mut self.savings).forget_tenant(tenant);
         Arc::make_mut(&mut self.views).forget_tenant(tenant);
         Arc::make_mut(&mut self.tokens).forget_tenant(tenant);
+        Arc::make_mut(&mut self.rights).forget_tenant(tenant);
+        self.drop_unused_selectors();
         if let Some(table) = &mut self.settings {
             table.forget_tenant(tenant);
         }

@@ -19,7 +19,7 @@ const NAME_BYTES_MAX: usize = 100;
 const VALUES_MAX: usize = 4;
 /// Bits of the scopes that nodes of level 2 know.
 const SECOND_LEVEL_SCOPES: u8 = 0b111;
-/// The same for level 3. Level 4 adds a bit for strict answers.
+/// The same for level 3. Level 4 adds bits for strict answers and for restrictions.
 const THIRD_LEVEL_SCOPES: u8 = 0b11_1111;
 /// Bit of the only scope that needs no tenant.
 const ADMIN_SCOPE: u8 = 0b100;
@@ -51,12 +51,12 @@ pub struct TokenRecord {
 impl TokenRecord {
     /// Whether the token lists a tenant by name. An entry with `*` is a pattern, and stands for other tenants, too.
     pub(crate) fn names(&self, tenant: &str) -> bool {
-        !tenant.contains('*') && self.tenants.iter().any(|name| name == tenant)
+        names(&self.tenants, tenant)
     }
 
     /// Whether the token has no use without a tenant.
     pub(crate) fn ends_with_tenant(&self, tenant: &str) -> bool {
-        self.names(tenant) && self.scopes & ADMIN_SCOPE == 0 && self.tenants.iter().all(|name| name == tenant)
+        !forget_in(&mut self.tenants.clone(), self.scopes, tenant)
     }
 
     /// Time of the oldest value that may have set the token's end. A rotation may also keep the end.
@@ -74,6 +74,23 @@ impl TokenRecord {
             _ => Level::FOURTH,
         }
     }
+}
+
+fn names(tenants: &[String], tenant: &str) -> bool {
+    !tenant.contains('*') && tenants.iter().any(|name| name == tenant)
+}
+
+/// Takes a tenant out of the list of a token or grant. Returns whether that still has a use. An empty list covers no tenant.
+pub(super) fn forget_in(tenants: &mut Vec<String>, scopes: u8, tenant: &str) -> bool {
+    if !names(tenants, tenant) {
+        return true;
+    }
+    tenants.retain(|name| name != tenant);
+    // A list with one entry gives it to requests that name no tenant. These were meant for the deleted one.
+    if tenant == TENANT_DEFAULT && tenants.len() == 1 {
+        tenants.extend_from_within(..);
+    }
+    !tenants.is_empty() || scopes & ADMIN_SCOPE != 0
 }
 
 /// A new value of a token.
@@ -100,9 +117,18 @@ impl Tokens {
         self.records.values()
     }
 
-    /// Rises with each change of any token.
+    /// Rises with each change of any token or grant.
     pub fn changes(&self) -> u64 {
         self.changes
+    }
+
+    pub(super) fn count_change(&mut self) -> u64 {
+        self.changes += 1;
+        self.changes
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.records.contains_key(name)
     }
 
     /// Takes the tokens of a backup whose names are free.
@@ -173,16 +199,8 @@ impl Tokens {
         Ok(())
     }
 
-    /// Takes a tenant out of all tokens. An empty list covers no tenant.
     pub(super) fn forget_tenant(&mut self, tenant: &str) {
-        self.records.retain(|_, token| !token.ends_with_tenant(tenant));
-        for token in self.records.values_mut().filter(|token| token.names(tenant)) {
-            token.tenants.retain(|name| name != tenant);
-            // A token with one entry gives it to requests that name no tenant. These were meant for the deleted one.
-            if tenant == TENANT_DEFAULT && token.tenants.len() == 1 {
-                token.tenants.extend_from_within(..);
-            }
-        }
+        self.records.retain(|_, token| forget_in(&mut token.tenants, token.scopes, tenant));
         self.changes += 1;
     }
 
@@ -216,7 +234,9 @@ impl MetaState {
     }
 
     pub(super) fn revoke_token(&mut self, name: &str) -> Result<Reply, Refusal> {
-        self.in_tokens(|tokens| tokens.revoke(name))
+        let reply = self.in_tokens(|tokens| tokens.revoke(name));
+        self.drop_unused_selectors();
+        reply
     }
 }
 

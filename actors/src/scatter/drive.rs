@@ -228,7 +228,8 @@ impl Drive {
             return again(None, asked.shards, "no leader is known");
         }
         let reply_bytes_max = self.scatter.context.budget.shares.query;
-        let limits = FragmentLimits::new(reply_bytes_max, self.ctx.deadline, self.ctx.memory.clone());
+        let limits = FragmentLimits::new(reply_bytes_max, self.ctx.deadline, self.ctx.memory.clone())
+            .restricted(self.ctx.restriction());
         let name: Arc<str> = self.scatter.context.node_name(node).into();
         let mut replies = if node == self.scatter.context.node_id() {
             let fragment = self.fragment.clone();
@@ -264,6 +265,8 @@ impl Drive {
     ) -> std::result::Result<BoxStream<'static, Result<Reply>>, PeerError> {
         let mut client = self.scatter.context.peers.client(node)?;
         let patience = self.ctx.deadline.saturating_duration_since(Instant::now().into_std());
+        let mut restriction = Vec::new();
+        limits.restriction.iter().for_each(|only| only.encode(&mut restriction));
         let mut request = tonic::Request::new(proto::FragmentRequest {
             to: self.scatter.context.peers.to(node),
             tenant: self.ctx.tenant.to_string(),
@@ -278,6 +281,7 @@ impl Drive {
             is_for_rules: self.ctx.memory.is_for_rules(),
             payer: (*self.ctx.memory.tenant() != self.ctx.tenant).then(|| self.ctx.memory.tenant().to_string()),
             with_votes: asked.with_votes,
+            restriction: restriction.into(),
         });
         self.scatter.sent.fetch_add(1, Ordering::Relaxed);
         request.set_timeout(patience);

@@ -13,6 +13,7 @@ use trine_query::fragment::{Fragment, FragmentLimits, Language};
 use trine_query::memory::Account;
 use trine_query::{Error, Result};
 use trine_raft::Readers;
+use trine_store::index::Restriction;
 
 use super::{Asked, ClusterScatter, Reply};
 use crate::rpc::proto::FragmentRequest;
@@ -34,7 +35,10 @@ impl ClusterScatter {
         let budget = &self.context.budget;
         let pool = if request.is_for_rules { &budget.rule_queries } else { &budget.queries };
         let memory = pool.account_for(&payer);
-        let limits = FragmentLimits::new(request.reply_bytes_max, deadline.into_std(), memory.clone());
+        let restriction = (!request.restriction.is_empty()).then(|| Restriction::decode(&request.restriction));
+        let restriction = restriction.transpose().map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let limits = FragmentLimits::new(request.reply_bytes_max, deadline.into_std(), memory.clone())
+            .restricted(restriction.map(Arc::new).as_ref());
         let asked = Asked {
             shards: request.shards,
             points: request.points,

@@ -1,77 +1,42 @@
-//! The check of one request against the table of tokens.
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
-use http::header::{AUTHORIZATION, COOKIE};
+//! Compares the rights of a sender with the rule of a route.
 use http::{HeaderMap, HeaderValue};
 
-use super::cookie;
-use super::rules::Rule;
-use crate::credentials::{AccessTable, CertifiedNames, Holder, is_token};
+use super::rules::{Restricts, Rule};
+use crate::credentials::{Holder, Restricted};
 use crate::error::ApiError;
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 
-/// Longest credentials that are looked at.
-const VALUE_BYTES_MAX: usize = 1024;
-
-fn unknown(reason: &str) -> ApiError {
-    ApiError::Unauthorized(reason.to_owned())
-}
-
-/// Finds the token of a request.
-pub(super) fn identify<'t>(
-    table: &'t AccessTable,
-    headers: &HeaderMap,
-    certified: Option<&CertifiedNames>,
-) -> Result<&'t Holder, ApiError> {
-    let by_name = |names: &CertifiedNames| names.0.iter().find_map(|name| table.certified.get(name));
-    if let Some(holder) = certified.filter(|_| !headers.contains_key(AUTHORIZATION)).and_then(by_name) {
-        return Ok(holder);
+pub(super) fn check_end(holder: &Holder, now_ms: i64) -> Result<(), ApiError> {
+    if now_ms < holder.ends_ms {
+        return Ok(());
     }
-    let find =
-        |value: &str| table.find(value).ok_or_else(|| unknown("the token is not known; it may have been revoked"));
-    let mut values = headers.get_all(AUTHORIZATION).iter();
-    let sent = match (values.next(), values.next()) {
-        (Some(value), None) => value_of(value),
-        (Some(_), Some(_)) => return Err(unknown("several Authorization headers with different values; send one")),
-        (None, _) => {
-            Err(unknown("no credentials: send a token as `Authorization: Bearer TOKEN`, or as the password of a user"))
-        }
-    };
-    let refusal = match sent.as_deref().map(find) {
-        Ok(Ok(holder)) => return Ok(holder),
-        Ok(Err(refusal)) if sent.as_deref().is_ok_and(is_token) => return Err(refusal),
-        Ok(Err(refusal)) => refusal,
-        Err(refusal) => refusal.clone(),
-    };
-    // The header has no token of Trine. It may be meant for a proxy that has its own sign-in.
-    let mut cookies = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
-    cookies.find_map(cookie::value_in).map_or(Err(refusal), find)
+    Err(ApiError::Unauthorized(match holder {
+        Holder { login: Some(_), .. } => "this login has ended; sign in again".to_owned(),
+        Holder { identity: Some(_), .. } => "the JWT has expired".to_owned(),
+        Holder { name, .. } => format!("this value of the token {name:?} has expired"),
+    }))
 }
 
-/// Finds who sends a request, and whether they may. Names the tenant in the headers if the token has only one.
-pub(super) fn admit<'t>(
-    table: &'t AccessTable,
+/// Finds whether a sender may make a request. Names the tenant in the headers if the sender has only one for it.
+pub(super) fn admit(
+    holder: &Holder,
     rule: Rule,
     headers: &mut HeaderMap,
-    certified: Option<&CertifiedNames>,
     now_ms: i64,
     require_tenant: bool,
-) -> Result<&'t Holder, ApiError> {
-    let holder = identify(table, headers, certified)?;
-    let name = &holder.name;
-    if now_ms >= holder.ends_ms {
-        return Err(ApiError::Unauthorized(format!("this value of the token {name:?} has expired")));
-    }
-    let lacks = |scope: &str| ApiError::Forbidden(format!("the token {name:?} does not have the scope {scope}"));
+) -> Result<(), ApiError> {
+    check_end(holder, now_ms)?;
+    let lacks = |scope: &str| ApiError::Forbidden(format!("{} does not have the scope {scope}", holder.described()));
     let names_tenant = headers.get_all(TENANT_HEADER).iter().any(|value| !value.is_empty());
+    let is_admin = holder.has(&["admin"]);
     let scopes: &[&str] = match rule {
-        Rule::Open | Rule::AnyToken => return Ok(holder),
-        Rule::Admin if holder.has("admin") => return Ok(holder),
+        Rule::Open | Rule::AnyToken => return Ok(()),
+        Rule::Admin if is_admin => return Ok(()),
         Rule::Admin => return Err(lacks("admin")),
-        Rule::AllTenants if holder.has("admin") || (holder.has("read") && holder.covers_all()) => return Ok(holder),
+        Rule::AllTenants if is_admin || holder.allows_all(&["read"]) => return Ok(()),
         Rule::AllTenants => return Err(lacks("admin, and not the scope read for all tenants")),
         // A token with both scopes stands for its own tenant if the request names none.
-        Rule::Delete if holder.has("admin") && (names_tenant || !holder.has("delete")) => return Ok(holder),
+        Rule::Delete if is_admin && (names_tenant || !holder.has(&["delete"])) => return Ok(()),
         Rule::Delete => &["admin", "delete"],
         Rule::Read => &["read"],
         Rule::ReadRules => &["read", "rules"],
@@ -79,45 +44,56 @@ pub(super) fn admit<'t>(
         Rule::Keep => &["write"],
         Rule::Write | Rule::Export => &["write", "ingest"],
     };
-    if !scopes.iter().any(|scope| holder.has(scope)) {
+    if !holder.has(scopes) {
         return Err(lacks(&scopes.join(" or ")));
     }
-    let foreign = |tenant: &str| ApiError::Forbidden(format!("the token {name:?} is not for the tenant {tenant:?}"));
     if names_tenant {
-        // A header that is no text, or has different values, is refused in the words of the tenant's check.
-        let texts = headers.get_all(TENANT_HEADER).iter().map(|value| value.to_str().unwrap_or_default());
-        return match texts.flat_map(|text| text.split('|')).find(|tenant| !holder.covers(tenant)) {
-            Some(tenant) => Err(foreign(tenant)),
-            None => Ok(holder),
-        };
+        let Some(tenant) = named_tenants(headers).find(|tenant| !holder.allows(scopes, tenant)) else { return Ok(()) };
+        return Err(match holder.identity {
+            None => ApiError::Forbidden(format!("{} is not for the tenant {tenant:?}", holder.described())),
+            Some(_) => lacks(&format!("{} for the tenant {tenant:?}", scopes.join(" or "))),
+        });
     }
-    match holder.only_tenant().map(HeaderValue::from_str) {
+    match holder.only_tenant(scopes).map(HeaderValue::from_str) {
         Some(Ok(tenant)) => {
             headers.insert(TENANT_HEADER, tenant);
-            Ok(holder)
+            Ok(())
         }
-        _ if !require_tenant && holder.covers(TENANT_DEFAULT) => Ok(holder),
+        _ if !require_tenant && holder.allows(scopes, TENANT_DEFAULT) => Ok(()),
         _ => Err(ApiError::NoTenant),
     }
 }
 
-/// The value that the header `Authorization` carries: as Bearer, or as the password of Basic.
-fn value_of(value: &HeaderValue) -> Result<String, ApiError> {
-    if value.len() > VALUE_BYTES_MAX {
-        return Err(unknown("the Authorization header is longer than any token"));
+/// A header that is no text, or has different values, is refused in the words of the tenant's check.
+fn named_tenants(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+    headers.get_all(TENANT_HEADER).iter().flat_map(|value| value.to_str().unwrap_or_default().split('|'))
+}
+
+/// Refuses a restricted request on a route that cannot leave the hidden data out.
+pub(super) fn admit_restricted(
+    Restricted { holder, policy }: &Restricted,
+    (rule, restricts): (Rule, Restricts),
+    headers: &HeaderMap,
+) -> Result<(), ApiError> {
+    if matches!(restricts, Restricts::Filtered | Restricts::Allowed) {
+        return Ok(());
     }
-    let text = value.to_str().map_err(|_| unknown("the Authorization header is not ASCII"))?;
-    let (scheme, rest) = text.split_once(' ').unwrap_or((text, ""));
-    let rest = rest.trim();
-    if scheme.eq_ignore_ascii_case("bearer") && !rest.is_empty() {
-        return Ok(rest.to_owned());
+    let mut tenants = Vec::from_iter(named_tenants(headers).filter(|tenant| !tenant.is_empty()));
+    if tenants.is_empty() {
+        tenants.push(TENANT_DEFAULT);
     }
-    if !scheme.eq_ignore_ascii_case("basic") {
-        return Err(unknown("the Authorization header has neither a Bearer token nor a user and password"));
+    let refuse = |who: &str| {
+        Err(ApiError::Forbidden(format!("{who} may read only the data of some labels, and this route would show more")))
+    };
+    let is_about_all = matches!(rule, Rule::Admin | Rule::AllTenants);
+    if tenants.iter().any(|tenant| policy.names(tenant)) || (is_about_all && !policy.is_empty()) {
+        return refuse("a request with the header X-Prom-Label-Policy");
     }
-    let decoded = BASE64_STANDARD.decode(rest).map_err(|_| unknown("the user and password are not base64"))?;
-    let decoded = String::from_utf8(decoded).map_err(|_| unknown("the user and password are not UTF-8"))?;
-    let (_, password) =
-        decoded.split_once(':').ok_or_else(|| unknown("there is no colon between user and password"))?;
-    Ok(password.to_owned())
+    let Some(holder) = holder else { return Ok(()) };
+    let needs_read =
+        |tenant: &str| rule == Rule::Read || (rule == Rule::ReadRules && !holder.allows(&["rules"], tenant));
+    if tenants.iter().any(|tenant| needs_read(tenant) && holder.selectors(tenant).is_some()) {
+        return refuse(&holder.described());
+    }
+    Ok(())
 }

@@ -1,22 +1,18 @@
 //! Credentials in all their forms, and the rules of routes.
-use std::sync::Arc;
-
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use futures::FutureExt;
 use http::header::{AUTHORIZATION, COOKIE};
 
-use super::check::admit;
+use super::identify::Lookup;
 use super::*;
-use crate::credentials::{AccessTable, Holder, hash_of, new_token};
-use crate::request::tenant::TENANT_HEADER;
+use crate::credentials::{Right, hash_of, new_token};
+use crate::identity::Issuers;
 
 fn table() -> AccessTable {
-    let holder = |name: &str, scopes, tenants: &[&str], ends_ms| Holder {
-        name: name.into(),
-        scopes,
-        tenants: tenants.iter().map(|tenant| (*tenant).to_owned()).collect(),
-        ends_ms,
-        uses: Arc::default(),
+    let holder = |name: &str, scopes, tenants: &[&str], ends_ms| {
+        let tenants = tenants.iter().map(|tenant| (*tenant).to_owned()).collect();
+        Holder::new(name, Right { scopes, tenants, only: None }, ends_ms)
     };
     let holders = [
         ("one", holder("one", 3, &["a"], i64::MAX)),
@@ -27,7 +23,13 @@ fn table() -> AccessTable {
     ];
     let holders = holders.into_iter().map(|(value, holder)| (hash_of(value), holder)).collect();
     let certified = [("host.example".to_owned(), holder("host.example", 1, &["c"], i64::MAX))].into();
-    AccessTable { mode: AccessMode::Required, holders, certified, starts_closed: false }
+    AccessTable { mode: AccessMode::Required, holders, certified, ..AccessTable::default() }
+}
+
+fn admit(rule: Rule, headers: &mut HeaderMap, certified: Option<&CertifiedNames>) -> Result<Holder, ApiError> {
+    let lookup = Lookup { table: &table(), issuers: &Issuers::default(), now_ms: 100 };
+    let holder = lookup.find(headers, certified).now_or_never().unwrap()?;
+    check::admit(&holder, rule, headers, 100, false).map(|()| holder)
 }
 
 /// The tenant's header afterwards, or the refusal.
@@ -36,7 +38,7 @@ fn asked(rule: Rule, headers: &[(&str, &str)]) -> Result<String, String> {
     for (name, value) in headers {
         map.append(http::HeaderName::try_from(*name).unwrap(), value.parse().unwrap());
     }
-    match admit(&table(), rule, &mut map, None, 100, false) {
+    match admit(rule, &mut map, None) {
         Ok(_) => Ok(map.get(TENANT_HEADER).map_or("", |value| value.to_str().unwrap()).to_owned()),
         Err(refusal) => Err(format!("{} {refusal}", refusal.status(Family::Loki).as_u16())),
     }
@@ -138,6 +140,9 @@ fn a_path_without_a_rule_is_for_admins() {
 
 #[test]
 fn other_sites_change_nothing() {
+    let is_of_other_site = |request: &Request| {
+        is_change(request.uri().path(), request.method()) && has_other_origin(request.headers(), request.uri())
+    };
     let is_refused = |method: Method, path: &str, site: &str| {
         let request = Request::builder().method(method).uri(path).header("sec-fetch-site", site);
         is_of_other_site(&request.body(axum::body::Body::empty()).unwrap())
@@ -159,20 +164,20 @@ fn other_sites_change_nothing() {
 #[test]
 fn a_certificate_stands_for_the_token_of_its_name() {
     let names = CertifiedNames(["other".to_owned(), "host.example".to_owned()].into());
-    let (table, mut headers) = (table(), HeaderMap::new());
-    let holder = admit(&table, Rule::Read, &mut headers, Some(&names), 100, false).unwrap();
+    let mut headers = HeaderMap::new();
+    let holder = admit(Rule::Read, &mut headers, Some(&names)).unwrap();
     assert_eq!((&*holder.name, headers[TENANT_HEADER].to_str().unwrap()), ("host.example", "c"));
     headers.insert(AUTHORIZATION, "Bearer none".parse().unwrap());
-    assert!(admit(&table, Rule::Read, &mut headers, Some(&names), 100, false).is_err(), "a token comes first");
+    assert!(admit(Rule::Read, &mut headers, Some(&names)).is_err(), "a token comes first");
 }
 
 #[test]
 fn records_keep_the_beginning_of_long_texts() {
     let long = "a".repeat(60_000);
     let request = Request::builder().uri(format!("/{long}")).header(TENANT_HEADER, &long);
-    let request = request.body(axum::body::Body::empty()).unwrap();
-    let record = recorded(&table(), &request, None, 0);
+    let (parts, ()) = request.body(()).unwrap().into_parts();
+    let record = recorded(None, &parts, 0);
     assert!(record.action.len() + record.tenant.len() < 1000);
-    let refused = described(&request, None, &ApiError::Forbidden(long));
+    let refused = described(&parts, &ApiError::Forbidden(long));
     assert!(refused.path.len() + refused.tenant.len() + refused.reason.len() < 1000);
 }

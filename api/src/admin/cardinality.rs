@@ -10,7 +10,7 @@ use trine_protocol::admin::{
 };
 use trine_query::aside;
 use trine_query::promql::{self, TenantCensus};
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Restrictions};
 use trine_store::index::Matcher;
 use utoipa_axum::routes;
 
@@ -67,7 +67,7 @@ async fn cardinality(Known(node): Known, Query(params): Query<CardinalityParams>
     for name in names {
         let name: Arc<str> = name.into();
         let listed = node.api.list(&name, "promql", "cardinality");
-        let ctx = node.api.listed_context(Some(&listed), &name, None, false);
+        let ctx = node.api.listed_context(Some(&listed), &name, Restrictions::NONE, None, false);
         tenants.push(listed.run(aside::run(Box::pin(tenant(node.api.clone(), ctx, limit)))).await?);
     }
     tenants.sort_by(|a, b| b.series.cmp(&a.series).then_with(|| a.tenant.cmp(&b.tenant)));

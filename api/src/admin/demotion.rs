@@ -3,6 +3,7 @@ use async_trait::async_trait;
 use axum::Json;
 use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 use trine_query::promql::{self, InstantQuery, Value};
+use trine_query::scatter::Restrictions;
 use trine_store::model::{Demotion, LabelOfMetric};
 use utoipa_axum::routes;
 
@@ -125,7 +126,7 @@ async fn preview(api: &Api, what: &LabelOfMetric) -> Result<DemotionOutcome, Api
     let (query, time_ms) = (preview_query(what), api.now_ms());
     let tenant: std::sync::Arc<str> = what.tenant.as_str().into();
     let listed = api.list(&tenant, "promql", &query);
-    let ctx = api.listed_context(Some(&listed), &tenant, None, false);
+    let ctx = api.listed_context(Some(&listed), &tenant, Restrictions::NONE, None, false);
     let query = InstantQuery { query, time_ms, lookback_ms: config.lookback_ms, limit: 0 };
     let samples_max = config.query_samples_max;
     let work = async move { promql::instant_within(&scatter, &ctx, &query, samples_max).await.map(outcome_of) };

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use utoipa::OpenApi;
 
 use super::rules;
-use crate::{deletions, explain, ruler, savings, ui};
+use crate::{access, deletions, explain, ruler, savings, ui};
 
 #[derive(OpenApi)]
 #[openapi(info(
@@ -16,6 +16,8 @@ struct Document;
 /// The handlers of `/trine/v1`. Their routers wrap them in a `Call`, so utoipa cannot collect them from there.
 #[derive(OpenApi)]
 #[openapi(paths(
+    access::login::options,
+    access::whoami::whoami,
     deletions::cancel,
     deletions::list,
     deletions::request,
@@ -79,7 +81,7 @@ pub(super) async fn document() -> Json<Value> {
 fn add_shared_parts(path: &str, operation: &mut Value) {
     operation["responses"]["401"] = json!({"description": "the token is missing, unknown or expired"});
     operation["responses"]["403"] = json!({"description": "the token lacks the scope or the tenant"});
-    if path.starts_with("/trine/v1/") && path != "/trine/v1/overview" {
+    if path.starts_with("/trine/v1/") && !["/trine/v1/overview", "/trine/v1/whoami"].contains(&path) {
         let mut parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
         parameters.push(json!({
             "name": "X-Scope-OrgID",

@@ -16,6 +16,7 @@ use trine_query::aside;
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Kind, Language, ReadOptions, read_file};
 use trine_query::rules::past::Client;
+use trine_query::scatter::Restrictions;
 use utoipa_axum::routes;
 
 use self::lines::Lines;
@@ -141,8 +142,9 @@ async fn respond(
 ) -> Result<Response, ApiError> {
     let tenant: Arc<str> = request.params.tenant.as_deref().unwrap_or(TENANT_DEFAULT).into();
     check_name(&tenant)?;
-    if let Some(Holder { name, .. }) = holder.filter(|holder| !(holder.has("read") && holder.covers(&tenant))) {
-        let reason = format!("a backtest shows data: the token {name:?} also needs the scope read for {tenant:?}");
+    let reads_all = |holder: &&Holder| holder.allows(&["read"], &tenant) && holder.selectors(&tenant).is_none();
+    if let Some(who) = holder.filter(|holder| !reads_all(holder)).map(Holder::described) {
+        let reason = format!("a backtest shows data: {who} also needs the scope read for {tenant:?}");
         return Err(ApiError::Forbidden(reason));
     }
     request.api.check_not_deleted(&tenant)?;
@@ -163,7 +165,7 @@ async fn begin(request: Request, tenant: Arc<str>, listed: Listed) -> Result<Res
         RulesLanguage::Promql => Language::PromQl,
         RulesLanguage::Logql => Language::LogQl,
     };
-    let ctx = api.listed_context(Some(&listed), &tenant, None, true);
+    let ctx = api.listed_context(Some(&listed), &tenant, Restrictions::NONE, None, true);
     let held = ctx.memory.charge(PARSED_FACTOR * body.len() as u64).map_err(trine_query::Error::from)?;
     // The parser cannot pause, so it must not hold a turn.
     aside::weigh_without_turn(held.bytes()).await;
@@ -197,7 +199,7 @@ pub(super) async fn check_backfill(api: &Api, request: &OperationRequest) -> Res
     let headers = HeaderMap::new();
     let asker = Asker { api, tenant: &tenant, headers: &headers };
     let listed = api.list(&tenant, "backfill", text);
-    let ctx = api.listed_context(Some(&listed), &tenant, None, true);
+    let ctx = api.listed_context(Some(&listed), &tenant, Restrictions::NONE, None, true);
     if start_ms < listed.run(limits::check(asker, &ctx, language, &groups, times_ms)).await? {
         return Err(ApiError::BadRequest(format!("{TOO_OLD}; choose a later start")));
     }

@@ -71,7 +71,7 @@ fn bad(text: impl Into<String>) -> ApiError {
 pub(super) async fn find(call: &Call, new: &NewDeletion) -> Result<Found, ApiError> {
     // The query may hold a secret, so the list does not show it.
     let listed = call.list("deletion", &new.signal);
-    let ctx = QueryContext { no_cache: true, ..call.api.listed_context(Some(&listed), &call.tenant, None, true) };
+    let ctx = QueryContext { no_cache: true, ..call.strict_context(&listed, None) };
     listed.run(Box::pin(find_in(call, ctx, new))).await
 }
 

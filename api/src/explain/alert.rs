@@ -29,7 +29,7 @@ pub(super) async fn subject(call: &Call, name: &str) -> Result<(Subject, Option<
     let fits = |labels: &BTreeMap<String, String>| {
         given.iter().all(|(name, value)| labels.get(name).is_none_or(|own| own == value))
     };
-    let states = call.api.rules().states(&call.tenant).await;
+    let states = call.rule_states().await;
     let is_meant =
         |alert: &&AlertStatus| given.iter().all(|(name, value)| alert.labels.get(name).is_none_or(|own| own == value));
     let rules = states.groups.iter().flat_map(|group| group.rules.iter().map(|rule| (group.language, rule)));
@@ -39,8 +39,13 @@ pub(super) async fn subject(call: &Call, name: &str) -> Result<(Subject, Option<
     });
     let Some((language, rule, active)) = named.min_by_key(|(_, rule, active)| (active.is_empty(), !fits(&rule.labels)))
     else {
-        let reason =
-            format!("the tenant {:?} has no alerting rule {name:?}; `trine rules list` shows its rules", call.tenant);
+        let reason = match call.restrictions().is_none() {
+            true => format!(
+                "the tenant {:?} has no alerting rule {name:?}; `trine rules list` shows its rules",
+                call.tenant
+            ),
+            false => format!("no alert {name:?} that you may see is active; `trine alerts` lists them"),
+        };
         return Err(bad_parameter("alert", [vec![reason], states.warnings.clone()].concat().join("; ")));
     };
     let is_of_query = |name: &String| {

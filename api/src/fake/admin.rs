@@ -3,13 +3,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use trine_protocol::admin::{
-    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten,
-    AdminHealing, AdminJobs, AdminLedger, AdminLedgerRow, AdminLimits, AdminLostBlocks, AdminLostShard, AdminNode,
-    AdminOperation, AdminOperationState, AdminOperations, AdminPools, AdminQueries, AdminRecovery, AdminRestore,
-    AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads,
-    AdminTenantContents, AdminTenantDeletion, AdminTenantReceipt, AdminTier, AdminToken, AdminUpgrade,
-    AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest,
-    TenantDeletionRequest, TokenRequest, TokenSecret,
+    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminExpiry, AdminForgotten, AdminGrant,
+    AdminHealing, AdminJobs, AdminLedger, AdminLedgerRow, AdminLimits, AdminLogin, AdminLostBlocks, AdminLostShard,
+    AdminNode, AdminOperation, AdminOperationState, AdminOperations, AdminPools, AdminQueries, AdminRecovery,
+    AdminRestore, AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpread,
+    AdminSpreads, AdminTenantContents, AdminTenantDeletion, AdminTenantReceipt, AdminTier, AdminToken, AdminUpgrade,
+    AdminVerification, FlushReport, GrantRequest, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest,
+    SettingsRequest, TenantDeletionRequest, TokenRequest, TokenSecret,
 };
 use trine_protocol::deletions::{Copies, ListedDeletion, Selection};
 use trine_store::index::Matcher;
@@ -36,7 +36,7 @@ use crate::admin::spread::SpreadAdmin;
 use crate::admin::tenant_deletions::TenantDeletionsAdmin;
 use crate::admin::tier::{TierAdmin, TierOrder};
 use crate::admin::upgrade::UpgradeAdmin;
-use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, FoundTraces, NotChanged, WriteError};
+use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, FoundTraces, Login, Logins, NotChanged, WriteError};
 
 impl Admin for Cluster {}
 
@@ -71,6 +71,17 @@ impl TenantDeletionsAdmin for Cluster {
 }
 
 #[async_trait]
+impl Logins for Cluster {
+    async fn add_login(&self, _: Login) -> Result<u64, NotChanged> {
+        Ok(1)
+    }
+
+    async fn end_login(&self, _: [u8; 32]) -> Result<(), NotChanged> {
+        Ok(())
+    }
+}
+
+#[async_trait]
 impl AccessAdmin for Cluster {
     async fn tokens(&self) -> Vec<AdminToken> {
         Vec::new()
@@ -85,6 +96,26 @@ impl AccessAdmin for Cluster {
     }
 
     async fn revoke_token(&self, _: &str) -> Result<(), NotChanged> {
+        Ok(())
+    }
+
+    fn grants(&self) -> Vec<AdminGrant> {
+        Vec::new()
+    }
+
+    async fn set_grant(&self, _: &str, _: GrantRequest) -> Result<(), NotChanged> {
+        Ok(())
+    }
+
+    async fn remove_grant(&self, _: &str) -> Result<(), NotChanged> {
+        Ok(())
+    }
+
+    fn logins(&self) -> Vec<AdminLogin> {
+        Vec::new()
+    }
+
+    async fn revoke_logins(&self, _: &str) -> Result<(), NotChanged> {
         Ok(())
     }
 

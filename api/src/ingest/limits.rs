@@ -6,6 +6,7 @@ use std::time::Duration;
 use trine_query::aside;
 use trine_query::drop_rules::Dropped;
 use trine_query::promql::{self, LabelCensus};
+use trine_query::scatter::Restrictions;
 use trine_store::index::Matcher;
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartHead, PartRef};
@@ -299,7 +300,8 @@ async fn growing_metric(api: &Api, tenant: &str, series: &[Labels]) -> String {
     let grows = format!("; metric {metric:?} grows");
     api.growths().insert(key.clone(), now_ns, grows.clone());
     let listed = api.list(&key.0, "cardinality", metric);
-    let (scatter, ctx) = (api.read().scatter(), api.listed_context(Some(&listed), &key.0, None, false));
+    let (scatter, ctx) =
+        (api.read().scatter(), api.listed_context(Some(&listed), &key.0, Restrictions::NONE, None, false));
     let (from_ms, to_ms) = (api.now_ms().saturating_sub(3_600_000), api.now_ms().saturating_add(60_000));
     let matcher = [Matcher::equal(NAME, metric)];
     let largest = aside::run(Box::pin(async move {

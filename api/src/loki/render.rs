@@ -263,6 +263,7 @@ mod tests {
         let memory = trine_query::memory::Account::unbounded();
         QueryContext {
             tenant: "t".into(),
+            restrictions: trine_query::scatter::Restrictions::NONE,
             deadline,
             strict: false,
             no_cache: false,

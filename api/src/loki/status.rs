@@ -3,8 +3,9 @@ use axum::Router;
 use axum::extract::State;
 use axum::response::Response;
 use axum::routing::get;
-use http::HeaderMap;
+use http::{Extensions, HeaderMap};
 
+use crate::credentials::restrictions_of;
 use crate::request::reply;
 use crate::request::tenant::{TENANT_DEFAULT, tenants_of};
 use crate::state::Api;
@@ -25,9 +26,9 @@ async fn build_info() -> Response {
     ))
 }
 
-async fn drilldown_limits(State(api): State<Api>, headers: HeaderMap) -> Response {
+async fn drilldown_limits(State(api): State<Api>, headers: HeaderMap, extensions: Extensions) -> Response {
     let tenant = tenants_of(&headers, false, "loki_drilldown_limits").unwrap_or_else(|_| TENANT_DEFAULT.into());
-    let limits = super::tenant_limits::document(&api, &tenant);
+    let limits = super::tenant_limits::document(&api, &tenant, &restrictions_of(&extensions, &tenant));
     let body = serde_json::json!({ "limits": limits, "pattern_ingester_enabled": true, "version": API_VERSION });
     reply::json_utf8(body.to_string())
 }

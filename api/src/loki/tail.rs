@@ -17,6 +17,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use trine_query::aside;
 use trine_query::fragment::Language;
 use trine_query::logql::{Arrival, Tail};
+use trine_query::scatter::Restrictions;
 
 use super::params;
 use crate::access;
@@ -80,6 +81,7 @@ async fn accept(mut call: Call, form: frame::Form) -> Outcome {
     let stopping = call.extensions.remove::<Stopping>();
     let follower = Follower {
         form: if form == frame::Form::Streams && params::categorize(&call) { frame::Form::Categorized } else { form },
+        restrictions: ctx.restrictions,
         certified: call.extensions.remove(),
         headers: call.headers,
         api: call.api,
@@ -111,6 +113,7 @@ fn delay_s(call: &Call) -> Result<i64, ApiError> {
 struct Follower {
     api: Api,
     tenant: Arc<str>,
+    restrictions: Restrictions,
     headers: HeaderMap,
     certified: Option<CertifiedNames>,
     form: frame::Form,
@@ -162,7 +165,7 @@ impl Follower {
         loop {
             rounds.tick().await;
             // A round has an account of its own. If that must yield, the tail asks again and stays open.
-            let ctx = self.api.query_context(&self.tenant, Some(round_ms), false);
+            let ctx = self.api.listed_context(None, &self.tenant, self.restrictions.clone(), Some(round_ms), false);
             let (api, backlog, selected) = (self.api.clone(), self.backlog.clone(), selected.clone());
             let round = async move {
                 let take = |arrival| match arrival {
@@ -209,7 +212,8 @@ impl Follower {
     async fn watch_access(&self) -> Result<Infallible, ApiError> {
         loop {
             sleep(PING).await;
-            access::may_still_read(&self.api, &self.headers, self.certified.as_ref())?;
+            let credentials = (&self.headers, self.certified.as_ref());
+            access::may_still_read(&self.api, credentials, (&self.tenant, &self.restrictions)).await?;
             self.api.check_not_deleted(&self.tenant)?;
         }
     }

@@ -2,6 +2,7 @@
 use serde_json::{Value, json};
 use trine_query::go::yaml;
 use trine_query::promql::format_duration_ms;
+use trine_query::scatter::Restrictions;
 use trine_store::model::Signal;
 
 use crate::error::ApiError;
@@ -11,13 +12,13 @@ use crate::state::Api;
 
 /// `/config/tenant/v1/limits`: YAML.
 pub(super) async fn limits(call: Call) -> Outcome {
-    let text = yaml::write(&document(&call.api, &call.tenant));
+    let text = yaml::write(&document(&call.api, &call.tenant, &call.restrictions()));
     let text = text.map_err(|error| ApiError::Internal(format!("write the limits: {error}")))?;
     Ok(reply::with_type(http::StatusCode::OK, "text/plain; charset=utf-8", text))
 }
 
 /// The limits of one tenant. Blocked queries are left out, because a rule for all tenants may quote the query of one.
-pub(super) fn document(api: &Api, tenant: &str) -> Value {
+pub(super) fn document(api: &Api, tenant: &str, restrictions: &Restrictions) -> Value {
     let config = api.config_of(tenant);
     let limits = api.limits_of(tenant);
     let policy = api.log_policy(tenant);
@@ -25,6 +26,8 @@ pub(super) fn document(api: &Api, tenant: &str) -> Value {
     let or_of_node = |ms: u64, of_node: String| if ms > 0 { format_duration_ms(ms) } else { of_node };
     let timeout_ms = limits.logs_timeout_ms.min(config.query_timeout_ms);
     let (stream_rules, retention) = match &policy.stream_retention {
+        // The selectors may name hidden streams.
+        Some((_, kept_ms)) if !restrictions.is_none() => ("[]", format_duration_ms(*kept_ms)),
         Some((json, kept_ms)) => (json.as_str(), format_duration_ms(*kept_ms)),
         None => ("[]", duration(api.retention_ms(tenant, Signal::Logs))),
     };

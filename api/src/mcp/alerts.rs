@@ -10,7 +10,7 @@ use super::arguments::Arguments;
 use crate::error::ApiError;
 
 pub(super) async fn active(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
-    let states = arguments.call.api.rules().states(&arguments.call.tenant).await;
+    let states = arguments.call.rule_states().await;
     let _held = crate::prom::rules::charge(arguments.call, &states.groups).await?;
     let rules = states.groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
     let name = arguments.values.get("name");
@@ -18,7 +18,8 @@ pub(super) async fn active(arguments: &Arguments<'_>) -> Result<Answer, ApiError
         rules.filter(|(_, rule)| rule.alerting.is_some() && name.is_none_or(|name| name == rule.name)).collect();
     let mut answer = Answer::new(&states.warnings);
     answer.set("rules", rules.len());
-    if rules.is_empty() {
+    let sees_rules = arguments.call.restrictions().is_none();
+    if rules.is_empty() && sees_rules {
         answer.set("advice", "no alerting rule was found, so nothing can fire; check the tenant and the name");
     }
     // A rule that fails cannot fire, so an empty list may not mean that all is well.
@@ -32,8 +33,9 @@ pub(super) async fn active(arguments: &Arguments<'_>) -> Result<Answer, ApiError
     }
     // The rules take turns, so that one with many alerts hides no other.
     all.sort_by_key(|(turn, _, _, alert)| (Reverse(alert.state), *turn));
-    let items =
-        all.iter().map(|(turn, group, rule, alert)| item(rule, alert, (*turn == 0).then(|| definition(group, rule))));
+    let items = all.iter().map(|(turn, group, rule, alert)| {
+        item(rule, alert, (*turn == 0 && sees_rules).then(|| definition(group, rule)))
+    });
     Ok(answer.list("alerts", all.len(), items, "ask for one name, or query ALERTS with promql"))
 }
 

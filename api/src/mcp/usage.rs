@@ -15,6 +15,10 @@ const READERS: usize = 3;
 const COMMAND_BYTES_MAX: usize = 4 << 10;
 
 pub(super) async fn usage(arguments: &Arguments<'_>) -> Result<Answer, ApiError> {
+    if !arguments.call.restrictions().is_none() {
+        let reason = "this caller may read only the data of some labels, and the usage report is about all data";
+        return Err(ApiError::Forbidden(reason.to_owned()));
+    }
     let limit = arguments.limit(ROWS).min(ROWS_MAX).to_string();
     let params = [("signal", arguments.text("signal")), ("unread", arguments.text("unread")), ("limit", limit)];
     let call = arguments.call.with_params(params.into_iter().collect());

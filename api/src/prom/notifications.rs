@@ -28,14 +28,9 @@ const LOOK: Duration = Duration::from_secs(1);
 /// After so much silence a comment is sent, so that a client that is gone without a word is found out.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
-/// Looks at the node.
-fn look(api: &Api) -> Active {
-    api.notifications().look(api.health(), api.now_ns())
-}
-
 /// `GET /api/v1/notifications`.
 pub(super) async fn now(State(api): State<Api>) -> Response {
-    let active = look(&api);
+    let active = api.lasting_troubles();
     let mut data = String::new();
     push_json_list(&mut data, active.all(), |out, notification| push(out, notification, true));
     plain(&data)
@@ -89,7 +84,7 @@ impl Listener {
                 () = stopped(self.stopping.as_mut()) => self.is_last = true,
                 _ = self.looks.tick() => {}
             }
-            let active = look(&self.api);
+            let active = self.api.lasting_troubles();
             self.waiting.extend(self.told.changes(&active));
             self.told = active;
         }

@@ -29,7 +29,7 @@ pub(super) fn routes() -> Router<Api> {
 /// States of the groups that a request is for, in the order of their files and names.
 async fn states(call: &Call) -> Result<RuleStates, ApiError> {
     let language = shown_rules::chosen(&call.headers)?;
-    let mut states = call.api.rules().states(&call.tenant).await;
+    let mut states = call.rule_states().await;
     states.groups.retain(|group| language.is_none_or(|language| group.language == language));
     // Pages need an order that stays, also of groups that differ in nothing but their language.
     states.groups.sort_by(|a, b| (&a.file, &a.name, a.language).cmp(&(&b.file, &b.name, b.language)));

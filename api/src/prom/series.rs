@@ -127,7 +127,7 @@ pub(super) async fn metadata(call: Call) -> Outcome {
     let per_metric = count_param(&call.params, "limit_per_metric")?.filter(|n| *n > 0).unwrap_or(usize::MAX);
     let metric = call.params.get("metric");
     let ctx = call.context(None);
-    let answer = promql::metric_metadata(&call.scatter(), &ctx, metric, 0).await?;
+    let answer = promql::metric_metadata(&call.scatter(), &ctx, metric).await?;
     let mut writer = open(&ctx.memory);
     writer.text().push('{');
     for (i, family) in answer.value.chunk_by(|a, b| a.family == b.family).take(limit.unwrap_or(usize::MAX)).enumerate()

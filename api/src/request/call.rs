@@ -13,11 +13,11 @@ use http::{Extensions, HeaderMap, Method, StatusCode, Version};
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use trine_query::aside;
-use trine_query::scatter::{QueryContext, Scatter};
+use trine_query::scatter::{QueryContext, Restrictions, Scatter};
 use trine_query::tenants::Tenants;
 
 use crate::config::ApiConfig;
-use crate::credentials::Holder;
+use crate::credentials::{Holder, restrictions_of};
 use crate::decode::body;
 use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
@@ -110,11 +110,17 @@ impl Call {
         let strict = is_strict(&self.api, &self.tenant, &self.headers) || refuses_partial(&self.params);
         let no_cache = matches!(self.params.get(NO_CACHE), Some("1" | "true"));
         let count_steps = self.params.get(STATS).is_some_and(|value| !value.is_empty());
-        QueryContext {
-            no_cache,
-            count_steps,
-            ..self.api.listed_context(self.extensions.get(), &self.tenant, timeout_ms, strict)
-        }
+        let ctx = self.api.listed_context(self.extensions.get(), &self.tenant, self.restrictions(), timeout_ms, strict);
+        QueryContext { no_cache, count_steps, ..ctx }
+    }
+
+    /// Context of a query that the request has listed itself, and that refuses a partial answer.
+    pub(crate) fn strict_context(&self, listed: &Listed, timeout_ms: Option<i64>) -> QueryContext {
+        self.api.listed_context(Some(listed), &self.tenant, self.restrictions(), timeout_ms, true)
+    }
+
+    pub(crate) fn restrictions(&self) -> Restrictions {
+        restrictions_of(&self.extensions, &self.tenant)
     }
 
     /// Lists the request under these words. A request that is listed already keeps its entry and its account.

@@ -59,6 +59,10 @@ impl Call {
         let tenants: Vec<_> = self.tenant.split('|').filter_map(with_drops).collect();
         let mut rules = matching(&tenants, language, query, read_ms);
         self.api.remove_idle_drops(&mut rules).await;
+        // The name of a rule may tell of hidden data.
+        if !rules.is_empty() && !self.restrictions().is_none() {
+            return vec!["this answer may lack data because of a drop rule; ask an admin of the tenant".to_owned()];
+        }
         if rules.len() <= SENTENCES_MAX {
             return rules.into_iter().map(|(_, rule)| sentence(rule)).collect();
         }

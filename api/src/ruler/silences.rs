@@ -4,7 +4,7 @@ use http::StatusCode;
 use trine_protocol::alerting::{Alerting, CreatedSilence, Matcher, NewSilence};
 use trine_store::index::{self, MatchOp};
 
-use crate::credentials::{Changed, Holder};
+use crate::credentials::Changed;
 use crate::error::{ApiError, Family};
 use crate::request::call::{self, Call, Outcome, parse_like};
 use crate::request::reply;
@@ -44,7 +44,11 @@ async fn add(call: Call) -> Outcome {
     let author = call.holder().map(|holder| holder.name.to_string()).or(new.created_by);
     new.created_by = Some(author.filter(|author| !author.is_empty()).unwrap_or_else(|| "anonymous".to_owned()));
     let matchers: Vec<String> = new.matchers.iter().map(ToString::to_string).collect();
-    let id = call.api.rules().silence(&call.tenant, new, call.holder().is_none_or(Holder::covers_all)).await?;
+    let id = call
+        .api
+        .rules()
+        .silence(&call.tenant, new, call.holder().is_none_or(|holder| holder.allows_all(&["write", "rules"])))
+        .await?;
     let mut response = reply::document(&CreatedSilence { id })?;
     response.extensions_mut().insert(Changed(matchers.join(", ")));
     Ok(response)

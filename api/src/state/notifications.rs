@@ -1,33 +1,54 @@
 //! Notifications of a node: each lasts as long as its trouble. `prom::notifications` serves them. No clock.
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::backend::{Health, Troubles};
+use crate::credentials::AccessTable;
+use crate::identity::Issuers;
 
 /// Streams at a time, as many as Prometheus has.
 const LISTENERS_MAX: usize = 16;
+/// Time for which one ignored header keeps up its notification.
+const POLICY_NOTICE_MS: i64 = 86_400_000;
+const IGNORED_POLICY: &str = "Requests have the header X-Prom-Label-Policy, but they get all data of their tenant. \
+    The header needs feature level 4: finish the upgrade with `trine admin upgrade finalize`.";
 
 /// Notifications of this node, with a seat for each client that listens to them.
 #[derive(Debug)]
 pub(crate) struct Notifications {
     active: Mutex<Active>,
     seats: Arc<Semaphore>,
+    /// Time of the last request whose header `X-Prom-Label-Policy` was ignored, Unix ms.
+    ignored_policy_ms: AtomicI64,
 }
 
 impl Default for Notifications {
     fn default() -> Self {
-        Self { active: Mutex::default(), seats: Arc::new(Semaphore::new(LISTENERS_MAX)) }
+        let seats = Arc::new(Semaphore::new(LISTENERS_MAX));
+        Self { active: Mutex::default(), seats, ignored_policy_ms: AtomicI64::new(i64::MIN) }
     }
 }
 
 impl Notifications {
     /// Looks at the node, and returns what lasts.
-    pub(crate) fn look(&self, health: &dyn Health, now_ns: i64) -> Active {
-        let texts = texts(health.ready().is_ok(), &health.troubles());
+    pub(crate) fn look(&self, health: &dyn Health, (table, issuers): (&AccessTable, &Issuers), now_ns: i64) -> Active {
+        let mut texts = texts(health.ready().is_ok(), &health.troubles());
+        if table.ignores_policies && self.ignored_policy_ms.load(Relaxed) > now_ns / 1_000_000 - POLICY_NOTICE_MS {
+            texts.push(IGNORED_POLICY.to_owned());
+        }
+        texts.extend(issuers.failing().map(|name| {
+            format!("This node cannot fetch the keys of the issuer {name}. It retries, and its log has the reason.")
+        }));
         let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
         active.look(texts, now_ns);
         active.clone()
+    }
+
+    pub(crate) fn note_ignored_policy(&self, now_ms: i64) {
+        self.ignored_policy_ms.store(now_ms, Relaxed);
     }
 
     /// Takes a seat, which is free again once it is dropped; `None` when all are taken.

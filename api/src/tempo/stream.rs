@@ -20,6 +20,7 @@ use self::update::Update;
 use super::metrics::{self, Asked};
 use super::pb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use super::{params, pb, search, tags};
+use crate::credentials::restrictions_of;
 use crate::error::{ApiError, Family};
 use crate::request::call::{scatter_of, scatter_with_kept};
 use crate::request::completeness::is_strict;
@@ -52,8 +53,8 @@ impl Querier {
         let headers = request.metadata().clone().into_headers();
         let tenant: Arc<str> = tenants_of(&headers, self.0.config().require_tenant, operation)?;
         self.0.check_not_deleted(&tenant)?;
-        let ctx =
-            self.0.listed_context(request.extensions().get(), &tenant, None, is_strict(&self.0, &tenant, &headers));
+        let (listed, restrictions) = (request.extensions().get(), restrictions_of(request.extensions(), &tenant));
+        let ctx = self.0.listed_context(listed, &tenant, restrictions, None, is_strict(&self.0, &tenant, &headers));
         Ok((request.into_inner(), ctx))
     }
 

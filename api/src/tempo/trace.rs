@@ -172,6 +172,7 @@ fn json_v2(mut writer: SpanWriter, answer: TraceAnswer, message: &str) -> trine_
 #[cfg(test)]
 mod tests {
     use std::time::Instant;
+    use trine_query::scatter::Restrictions;
 
     use trine_query::memory::Account;
 
@@ -179,7 +180,12 @@ mod tests {
 
     #[test]
     fn nothing_found_is_present_but_empty() {
-        let writer = || SpanWriter::new(&QueryContext::new("t".into(), Instant::now(), Account::unbounded()), None);
+        let writer = || {
+            SpanWriter::new(
+                &QueryContext::new("t".into(), Restrictions::NONE, Instant::now(), Account::unbounded()),
+                None,
+            )
+        };
         let mut answer = TraceAnswer::default();
         assert_eq!(json_v2(writer(), answer.clone(), "").unwrap(), br#"{"trace":{},"metrics":{}}"#);
         assert_eq!(protobuf_v2(writer(), answer.clone(), String::new()).unwrap(), [0x0a, 0, 0x12, 0]);

@@ -65,7 +65,7 @@ impl Page {
     fn new(api: &Api, request: &Request) -> Self {
         let ready = api.health().ready();
         let is_ready = ready.is_ok();
-        let lasting = api.notifications().look(api.health(), api.now_ns());
+        let lasting = api.lasting_troubles();
         let troubles =
             ready.err().into_iter().chain(lasting.all().iter().map(|trouble| trouble.text.clone())).collect();
         let tenants = if api.config().require_tenant {

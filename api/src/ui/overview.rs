@@ -13,7 +13,7 @@ use trine_protocol::tenant::is_companion;
 use trine_query::aside;
 use trine_store::model::Signal;
 
-use crate::credentials::{AccessMode, Holder};
+use crate::credentials::{AccessMode, Holder, Restricted};
 use crate::error::{ApiError, Family};
 use crate::request::answer;
 use crate::request::connection::Connection;
@@ -26,36 +26,42 @@ pub(super) async fn overview(State(api): State<Api>, extensions: Extensions) -> 
     // The request names no tenant.
     let listed = api.list(&Arc::from(TENANT_OWN), "overview", "");
     let holder = extensions.get::<Holder>().cloned();
-    let work = async move { Ok::<_, ApiError>(respond(api, holder).await) };
+    let restricted = extensions.get::<Restricted>().cloned().unwrap_or_default();
+    let work = async move { Ok::<_, ApiError>(respond(api, holder, restricted).await) };
     let found = listed.run(aside::run(Box::pin(work))).await;
     let sent = found.and_then(|response| answer::send(listed, extensions.get::<Connection>().cloned(), response));
     sent.unwrap_or_else(|error| error.respond(Family::Admin))
 }
 
-async fn respond(api: Api, holder: Option<Holder>) -> Response {
+async fn respond(api: Api, holder: Option<Holder>, restricted: Restricted) -> Response {
     let holder = holder.as_ref();
     let mode = api.access().mode;
     // A node that has not read the tokens yet cannot tell who may see what.
     let is_open = matches!(mode, AccessMode::Off | AccessMode::Observe);
-    let has = |scope| is_open || holder.is_some_and(|holder| holder.has(scope));
+    let has = |scope| is_open || holder.is_some_and(|holder| holder.has(&[scope]));
+    // The routes about all tenants refuse a request with a policy.
+    let has_no_policy = restricted.policy.is_empty();
     let access = Access {
         required: mode == AccessMode::Required,
         token: holder.map(|holder| holder.name.to_string()),
-        admin: has("admin"),
-        all_tenants: has("admin") || (has("read") && holder.is_some_and(Holder::covers_all)),
+        admin: has_no_policy && has("admin"),
+        all_tenants: has_no_policy && (has("admin") || holder.is_some_and(|holder| holder.allows_all(&["read"]))),
         read: has("read"),
         rules: has("rules") || has("write"),
     };
     let ready = api.ready();
     let mut troubles: Vec<String> = ready.clone().err().into_iter().collect();
     if access.all_tenants {
-        let lasting = api.notifications().look(api.health(), api.now_ns());
+        let lasting = api.lasting_troubles();
         troubles.extend(lasting.all().iter().map(|trouble| trouble.text.clone()));
     }
     // The ledger shows an admin all tenants, too.
-    let mut tenants = if access.read || access.admin { tenants(&api, holder).await } else { Vec::new() };
-    let is_reader = |tenant: &Tenant| holder.is_some_and(|holder| holder.covers(&tenant.name));
-    tenants.retain(|tenant| is_reader(tenant) || access.admin);
+    let mut tenants = if access.read || has("admin") { tenants(&api, holder).await } else { Vec::new() };
+    let is_reader = |tenant: &Tenant| holder.is_some_and(|holder| holder.allows(&["read"], &tenant.name));
+    tenants.retain(|tenant| is_reader(tenant) || has("admin"));
+    for tenant in tenants.iter_mut().filter(|tenant| restricted.in_tenant(&tenant.name).is_some()) {
+        *tenant = Tenant { name: std::mem::take(&mut tenant.name), restricted: true, ..Tenant::default() };
+    }
     let overview = Overview {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         now_ms: api.now_ms(),
@@ -82,7 +88,7 @@ async fn tenants(api: &Api, holder: Option<&Holder>) -> Vec<Tenant> {
     for (name, refusal) in api.last_refusals().all() {
         tenants.entry(name).or_default().last_refusal = Some(refusal);
     }
-    for name in holder.iter().flat_map(|holder| holder.tenants.iter()).filter(|name| !name.contains('*')) {
+    for name in holder.iter().flat_map(|holder| holder.tenants(&["read", "admin"])).filter(|name| !name.contains('*')) {
         tenants.entry(name.clone()).or_default();
     }
     tenants.into_iter().map(|(name, tenant)| Tenant { name, ..tenant }).collect()

@@ -1,14 +1,13 @@
 //! Every route of every listener with no, wrong, expired, foreign and right credentials.
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use axum::body::Body;
 use http::{Method, Request};
 use regex::Regex;
 use tower::ServiceExt;
 use trine_api::access::{RULES, Rule, rule_of};
-use trine_api::credentials::{AccessMode, AccessTable, Holder, STRICT_BIT, hash_of};
+use trine_api::credentials::{AccessMode, AccessTable, Holder, Right, STRICT_BIT, hash_of};
 use trine_api::{ApiConfig, server};
 
 use crate::client::{Client, now_ns};
@@ -41,7 +40,7 @@ pub(crate) fn paths() -> BTreeSet<String> {
 pub(crate) fn table(mode: AccessMode) -> AccessTable {
     let holder = |value: &str, scopes, tenants: &[&str], ends_ms| {
         let tenants = tenants.iter().map(|tenant| (*tenant).to_owned()).collect();
-        (hash_of(value), Holder { name: value.into(), scopes, tenants, ends_ms, uses: Arc::default() })
+        (hash_of(value), Holder::new(value, Right { scopes, tenants, only: None }, ends_ms))
     };
     let holders = [
         holder("reader", 1, &["a"], i64::MAX),
@@ -60,9 +59,14 @@ pub(crate) fn table(mode: AccessMode) -> AccessTable {
 
 /// Status, or the one that a gRPC status stands for.
 pub(crate) async fn asked(router: &axum::Router, method: &Method, path: &str, token: Option<&str>) -> u16 {
+    let header = token.map(|token| ("authorization", format!("Bearer {token}")));
+    asked_with(router, method, path, header.as_slice()).await
+}
+
+pub(crate) async fn asked_with(router: &axum::Router, method: &Method, path: &str, headers: &[(&str, String)]) -> u16 {
     let mut request = Request::builder().method(method).uri(path).header("x-scope-orgid", "a");
-    if let Some(token) = token {
-        request = request.header("authorization", format!("Bearer {token}"));
+    for (name, value) in headers {
+        request = request.header(*name, value);
     }
     if ["/opentelemetry", "/tempopb", "/jaeger.", "/logproto."].iter().any(|service| path.starts_with(service)) {
         request = request.header("content-type", "application/grpc");

@@ -4,6 +4,7 @@
 mod access;
 mod admin;
 mod advice;
+mod callers;
 mod clean_path;
 mod client;
 mod cloud_prefix;
@@ -15,7 +16,9 @@ mod drop_rules;
 mod good_data;
 mod headers;
 mod home;
+mod issuer;
 mod json_body;
+mod jwts;
 mod leaks;
 mod limits;
 mod links;

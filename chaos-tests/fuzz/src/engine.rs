@@ -9,7 +9,7 @@ use trine_query::logql::{self, Direction, LogInstant, LogQuery, VolumeBy, Volume
 use trine_query::memory::QueryMemory;
 use trine_query::promql::{self, InstantQuery, RangeQuery, SegmentCache};
 use trine_query::run_fragment;
-use trine_query::scatter::{QueryContext, Scatter};
+use trine_query::scatter::{QueryContext, Restrictions, Scatter};
 use trine_query::traceql::{self, Around, SearchQuery, SearchRequest, TagScope, TraceFilter};
 
 use crate::apply::Log;
@@ -45,6 +45,7 @@ fn context() -> QueryContext {
         strict: true,
         no_cache: false,
         count_steps: false,
+        restrictions: Restrictions::NONE,
         slots: Default::default(),
         memory,
     }
@@ -179,7 +180,7 @@ fn promql_call(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, choice: u8) {
     match choice {
         5 => drop(block_on(promql::series(scatter, ctx, &[], start_ms, end_ms, limit))),
         6 => drop(block_on(promql::label_names(scatter, ctx, &[], start_ms, end_ms, limit))),
-        7 => drop(block_on(promql::metric_metadata(scatter, ctx, None, limit))),
+        7 => drop(block_on(promql::metric_metadata(scatter, ctx, None))),
         choice => promql_eval(scatter, PROMQL[usize::from(choice) % PROMQL.len()]),
     }
     assert_eq!(ctx.memory.held_bytes(), 0, "a call that ended holds memory");

@@ -14,6 +14,8 @@ const TOKEN_EXAMPLES: &str = "Examples:
   trine admin token create agents --scope ingest --tenant team-a
   trine admin token create grafana --scope read --tenant '*'
   trine admin token create keda --scope read --tenant team-a --strict
+  trine admin token create shop --scope read --tenant prod \\
+    --only '{namespace=\"shop\"}' --only '{k8s_namespace_name=\"shop\"}'
   trine admin token create ops --scope admin --expires 90d
   trine admin token rotate agents --overlap 7d
   trine admin token revoke agents";
@@ -37,6 +39,9 @@ enum TokenCommand {
         /// Let the token's queries fail instead of giving a partial answer, as autoscalers need.
         #[arg(long)]
         strict: bool,
+        /// Show the token only the series, streams and spans that match, such as '{namespace="shop"}'. Repeatable.
+        #[arg(long, value_name = "SELECTOR")]
+        only: Vec<String>,
     },
     /// List the tokens with the latest use of their values.
     List {
@@ -81,9 +86,9 @@ pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> 
         out::line(format_args!("{token}"))
     };
     match command {
-        TokenCommand::Create { name, scopes, tenants, expires, strict } => {
+        TokenCommand::Create { name, scopes, tenants, expires, strict, only } => {
             let expires_s = expires.map(whole_seconds);
-            secret(client.post(path).json(&TokenRequest { name, scopes, tenants, expires_s, strict })).await
+            secret(client.post(path).json(&TokenRequest { name, scopes, tenants, expires_s, strict, only })).await
         }
         TokenCommand::Rotate { name, overlap, expires } => {
             let request =
@@ -119,6 +124,12 @@ fn encoded(name: &str) -> String {
         .collect()
 }
 
+/// Tenants, followed by the selectors that restrict reads there.
+pub(crate) fn with_selectors(tenants: &[String], only: &[String]) -> String {
+    let tenants = tenants.join(" ");
+    if only.is_empty() { tenants } else { format!("{tenants}, only {}", only.join(" or ")) }
+}
+
 fn table(tokens: &[AdminToken], now_ms: i64) -> String {
     let head = ["NAME", "SCOPES", "TENANTS", "MADE", "ENDS", "LAST USED"].map(str::to_owned).to_vec();
     let ago = |ms: u64| format!("{} ago", span(now_ms - ms as i64));
@@ -139,7 +150,7 @@ fn table(tokens: &[AdminToken], now_ms: i64) -> String {
     let rows = tokens.iter().flat_map(|token| {
         token.values.iter().map(|value| {
             let scopes = token.scopes.join(" ") + if token.strict { " (strict)" } else { "" };
-            let tenants = token.tenants.join(" ");
+            let tenants = with_selectors(&token.tenants, &token.only);
             vec![token.name.clone(), scopes, tenants, ago(value.made_unix_ms), ends(token, value), used(value)]
         })
     });
@@ -206,6 +217,7 @@ mod tests {
             scopes: vec!["write".into()],
             tenants: vec!["a".into()],
             strict: false,
+            only: Vec::new(),
             expires_unix_ms: None,
             values: vec![value(0, Some(1_060_000)), used],
         };

@@ -117,7 +117,8 @@ impl Remote {
 
     /// The node that `--url` names. Its queries fail unless every shard answers.
     pub(crate) fn trine(url: &str, sign_in: &SignIn, tenant: Option<&str>, retry_for: Duration) -> Result<Self, Error> {
-        let builder = Http::signed_in(sign_in).builder(sign_in.tls().map_err(Error::Query)?)?;
+        let http = Http { url: Some(url), ..Http::signed_in(sign_in) };
+        let builder = http.builder(sign_in.tls().map_err(Error::Query)?)?;
         let mut server = Server::new("--url", url, builder, retry_for)?;
         server.headers.insert(STRICT_HEADER, HeaderValue::from_static("true"));
         server.headers.insert(IGNORE_USAGE_HEADER, HeaderValue::from_static("true"));

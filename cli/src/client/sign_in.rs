@@ -146,8 +146,14 @@ impl SignIn {
         }
     }
 
-    pub(super) fn headers(&self) -> Result<HeaderMap, String> {
-        let Some(token) = self.token()? else { return Ok(HeaderMap::new()) };
+    /// Whether a flag or a variable has credentials. They win over a stored login.
+    pub(crate) fn has_own_credentials(&self) -> bool {
+        self.certificate_file.is_some() || self.token() != Ok(None)
+    }
+
+    pub(super) fn headers(&self, url: Option<&str>) -> Result<HeaderMap, String> {
+        let stored = || url.filter(|_| self.certificate_file.is_none()).and_then(super::logins::read);
+        let Some(token) = self.token()?.or_else(stored) else { return Ok(HeaderMap::new()) };
         let value = HeaderValue::try_from(format!("Bearer {token}"));
         let mut value = value.map_err(|_| "the token has characters that no token has".to_owned())?;
         value.set_sensitive(true);

@@ -111,7 +111,8 @@ mod tests {
     use super::super::link;
     use super::*;
 
-    const CONNECTION: Connection<'static> = Connection { url: "$URL", token_variable: None, tenant_variable: None };
+    const CONNECTION: Connection<'static> =
+        Connection { url: "$URL", token_variable: None, tenant_variable: None, forwards_identity: false };
 
     #[test]
     fn names_of_tenants_stay_text_in_yaml() {

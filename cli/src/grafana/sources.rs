@@ -41,6 +41,8 @@ pub(super) struct Connection<'a> {
     pub(super) url: &'a str,
     pub(super) token_variable: Option<&'a str>,
     pub(super) tenant_variable: Option<&'a str>,
+    /// Whether Grafana sends the tokens of its user.
+    pub(super) forwards_identity: bool,
 }
 
 impl Connection<'_> {
@@ -54,9 +56,10 @@ impl Connection<'_> {
     }
 
     /// Whether each release of Grafana can stream. Grafana 12 and older use TLS for gRPC if, and only if, basic auth is on.
-    /// A URL in a variable may have either scheme.
+    /// A URL in a variable may have either scheme. A stream carries no identity.
     fn can_stream(&self) -> bool {
-        self.has_scheme("http") || (self.has_scheme("https") && self.token_variable.is_some())
+        !self.forwards_identity
+            && (self.has_scheme("http") || (self.has_scheme("https") && self.token_variable.is_some()))
     }
 }
 
@@ -79,6 +82,9 @@ pub(super) fn of_tenant(tenant: &Tenant, connection: &Connection<'_>) -> [Json; 
         let suffix = if tenant.name == TENANT_DEFAULT { String::new() } else { format!(" ({})", tenant.name) };
         let mut secure = json!({"httpHeaderValue1": tenant.name});
         settings["httpHeaderName1"] = "X-Scope-OrgID".into();
+        if connection.forwards_identity {
+            settings["oauthPassThru"] = true.into();
+        }
         if signal == "traces" {
             // Grafana shows no warning about traces, so a partial answer would look complete.
             settings["httpHeaderName2"] = "X-Trine-Strict".into();

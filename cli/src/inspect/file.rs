@@ -78,7 +78,7 @@ fn place_in_rows(error: &rows::Error, len: u64) -> Option<(u64, &'static str)> {
         E::Read { region, at, .. } | E::Checksum { region, at } | E::Decompress { region, at } => Some((*at, region)),
         E::Mismatch { region: region @ "block header" } => Some((0, region)),
         E::Mismatch { region: region @ "block trailer" } => Some((len.saturating_sub(ROWS_TRAILER), region)),
-        E::Mismatch { .. } | E::Decode { .. } | E::Magic { .. } | E::Memory(_) | E::Lost { .. } => None,
+        E::Mismatch { .. } | E::Decode { .. } | E::Magic { .. } | E::Memory(_) | E::Lost { .. } | E::Restricted => None,
     }
 }
 

@@ -10,7 +10,7 @@ use trine_query::memory::Account;
 use trine_query::rules::evaluate::PlannedGroup;
 use trine_query::rules::group::ReadOptions;
 use trine_query::rules::unit_test::{TestFile, ordered};
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Restrictions};
 
 use crate::error::{Error, io};
 use crate::out;
@@ -80,6 +80,7 @@ async fn test(path: &Path, names: &[Regex], options: ReadOptions) -> Result<Outc
         let deadline = Instant::now() + GROUP_PATIENCE;
         let ctx = QueryContext {
             tenant: Arc::from("test"),
+            restrictions: Restrictions::NONE,
             deadline,
             strict: true,
             no_cache: true,

@@ -10,13 +10,14 @@ const TRINE: &Groups = &[
     ("Data", &["targets", "usage", "keep", "drop", "delete"]),
     ("Operate", &["status", "admin", "backup", "check", "inspect", "bench"]),
     ("Switch", &["import", "export", "compare", "grafana"]),
+    ("Account", &["login", "logout", "whoami"]),
     ("Shell", &["completions", "man", "version"]),
 ];
 
 const ADMIN: &Groups = &[
     ("State", &["status", "queries", "jobs", "memory", "tenants", "cardinality", "ledger"]),
     ("Settings", &["settings", "expiry", "limits", "demotions", "spread"]),
-    ("Access", &["token", "access", "audit"]),
+    ("Access", &["token", "grant", "logins", "access", "audit"]),
     ("Nodes", &["maintenance", "activate", "may-stop", "configure-node", "drain", "remove-node", "upgrade"]),
     ("Shards", &["rebalance", "split", "operations"]),
     ("Storage", &["blocks", "flush", "tier", "scrub", "healing"]),

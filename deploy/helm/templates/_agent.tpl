@@ -28,8 +28,15 @@ labels:
 {{- toJson $files -}}
 {{- end }}
 
-{{/* Entries of Secrets that are mounted, by the name of their volume. The key of the nodes' certificate stays out. */}}
+{{- define "trine.agent.hasAccountToken" -}}
+{{- if and .Values.agent.enabled .Values.agent.serviceAccountToken }}yes{{ end -}}
+{{- end }}
+
+{{/* Credentials that are mounted, by the name of their volume. The key of the nodes' certificate stays out. */}}
 {{- define "trine.agent.secrets" -}}
+{{- if include "trine.agent.hasAccountToken" . }}
+token: {key: token, path: /etc/trine-token, flag: token-file}
+{{- end }}
 {{- with .Values.agent.existingSecret }}
 token: {secret: {{ quote . }}, key: token, path: /etc/trine-token, flag: token-file}
 {{- end }}

@@ -46,8 +46,20 @@
   {{- if and .Values.serviceMonitor.enabled (not .Values.serviceMonitor.existingSecret) (not (.Values.config.access | default dict).open_metrics) -}}
     {{- fail "serviceMonitor.enabled: with access.mode \"required\", scrapes need a token. Set serviceMonitor.existingSecret, or config.access.open_metrics=true." -}}
   {{- end -}}
-  {{- if and .Values.agent.enabled (not .Values.agent.existingSecret) -}}
-    {{- fail "agent.enabled: with access.mode \"required\", the agents need a token. Set agent.existingSecret." -}}
+  {{- if and .Values.agent.enabled (not .Values.agent.existingSecret) (not .Values.agent.serviceAccountToken) -}}
+    {{- fail "agent.enabled: with access.mode \"required\", the agents need a token. Set agent.existingSecret, or agent.serviceAccountToken=true." -}}
+  {{- end -}}
+{{- end -}}
+{{- if and .Values.agent.existingSecret .Values.agent.serviceAccountToken -}}
+  {{- fail "agent.serviceAccountToken: the agents send only one token. Remove agent.existingSecret." -}}
+{{- end -}}
+{{- $access := (include "trine.config" . | fromJson).access | default dict -}}
+{{- if and $access.issuers (regexMatch `^v?0\.[23]($|[^0-9])` .Values.image.tag) -}}
+  {{- fail "image.tag: Trine before 0.4 knows no issuers. Use a later image, or remove config.access.issuers and agent.serviceAccountToken." -}}
+{{- end -}}
+{{- range $name, $grant := .Values.access.grants -}}
+  {{- if not (hasKey ($access.issuers | default dict) $grant.issuer) -}}
+    {{- fail (printf "access.grants.%s: config.access.issuers has no issuer %q, and agent.serviceAccountToken adds only \"pods\"." $name $grant.issuer) -}}
   {{- end -}}
 {{- end -}}
 {{- end }}

@@ -35,6 +35,13 @@
   {{- range $key, $value := $keys }}{{ $_ := set $section $key $value }}{{ end -}}
   {{- $_ := set $config $name $section -}}
 {{- end -}}
+{{- if .Values.access.signInSecret -}}
+  {{- $config = merge (dict "access" (dict "sign_in" (dict "client_secret_file" "/etc/trine-sign-in/client-secret"))) $config -}}
+{{- end -}}
+{{- if include "trine.agent.hasAccountToken" . -}}
+  {{- $audiences := append (dig "access" "issuers" "pods" "audiences" list $config) "trine" | uniq -}}
+  {{- $config = merge (dict "access" (dict "issuers" (dict "pods" (dict "kubernetes" true "audiences" $audiences)))) $config -}}
+{{- end -}}
 {{- toJson $config -}}
 {{- end }}
 
@@ -45,7 +52,13 @@
 {{- range $key, $value := $keys }}
 {{- if kindIs "map" $value }}
 {{- range $entry, $item := $value }}
+{{- if kindIs "map" $item }}
+{{- range $inner, $innerItem := $item }}
+{{ $key }}.{{ toJson $entry }}.{{ $inner }} = {{ toJson $innerItem }}
+{{- end }}
+{{- else }}
 {{ $key }}.{{ toJson $entry }} = {{ toJson $item }}
+{{- end }}
 {{- end }}
 {{- else }}
 {{ $key }} = {{ toJson $value }}
@@ -62,4 +75,21 @@
 {{- end -}}
 {{- with .Values.access.mode }}{{ $_ := set $settings "access.mode" . }}{{ end -}}
 {{- toJson $settings -}}
+{{- end }}
+
+{{/* Grants that the Job sets, as `trine admin grant list --json` has them. */}}
+{{- define "trine.grants" -}}
+{{- $grants := deepCopy (.Values.access.grants | default dict) -}}
+{{- if include "trine.agent.hasAccountToken" . -}}
+  {{- $account := printf "sub=system:serviceaccount:%s:%s-agent" .Release.Namespace (include "trine.name" .) -}}
+  {{- $tenant := .Values.agent.tenant | default "default" -}}
+  {{- $grants = merge $grants (dict "agents" (dict "issuer" "pods" "claims" (list $account) "scopes" (list "ingest") "tenants" (list $tenant))) -}}
+{{- end -}}
+{{- $all := list -}}
+{{- range $name, $grant := $grants -}}
+  {{- $claims := list -}}
+  {{- range $grant.claims }}{{ $pair := splitn "=" 2 . }}{{ $claims = append $claims (dict "name" $pair._0 "value" $pair._1) }}{{ end -}}
+  {{- $all = append $all (dict "name" $name "issuer" $grant.issuer "claims" $claims "scopes" $grant.scopes "tenants" ($grant.tenants | default list) "only" ($grant.only | default list)) -}}
+{{- end -}}
+{{- toJson $all -}}
 {{- end }}

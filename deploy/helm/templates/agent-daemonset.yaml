@@ -120,10 +120,16 @@ spec:
         {{- end }}
         {{- range $volume, $mount := $secrets }}
         - name: {{ $volume }}
+          {{- if $mount.secret }}
           secret:
             secretName: {{ quote $mount.secret }}
             defaultMode: 288 # 0440
             items: [{key: {{ quote $mount.key }}, path: {{ quote $mount.key }}}]
+          {{- else }}
+          projected:
+            defaultMode: 288 # 0440
+            sources: [{serviceAccountToken: {audience: trine, expirationSeconds: 3600, path: {{ quote $mount.key }}}}]
+          {{- end }}
         {{- end }}
         {{- with $agent.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -1,4 +1,6 @@
-{{- with $settings := include "trine.settings" . | fromJson }}
+{{- $settings := include "trine.settings" . | fromJson }}
+{{- $hasIssuers := dig "access" "issuers" dict (include "trine.config" . | fromJson) }}
+{{- if or $settings $hasIssuers }}
 {{- $secrets := omit (include "trine.secrets" $ | fromYaml) "node-certificate" }}
 {{- with include "trine.generatedKey" $ }}{{ $_ := set $secrets "generated-key" (dict "secret" . "path" "/etc/trine-key") }}{{ end }}
 {{- /* A change waits for an hour if any part of it deletes data. So each such setting gets a change of its own. */}}
@@ -8,7 +10,9 @@
   {{- $change := ternary (regexReplaceAll "[^a-z0-9]+" $name "-") "settings" $mayDelete }}
   {{- $_ := set $changes $change (set (get $changes $change | default dict) $name $value) }}
 {{- end -}}
-# The cluster keeps these settings in its metadata, so no file can change them.
+{{- /* Also without grants, because the last one may have left the values. */}}
+{{- if $hasIssuers }}{{ $_ := set $changes "grants" dict }}{{ end -}}
+# The cluster keeps these settings and grants in its metadata, so no file can change them.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -33,8 +37,15 @@ spec:
           {{- include "trine.jobContainer" $ | nindent 10 }}
           args:
             - admin
+            {{- if $values }}
             - settings
             - set
+            {{- else }}
+            - grant
+            - sync
+            - helm.
+            - {{ include "trine.grants" $ | replace "$" "$$" | toJson }}
+            {{- end }}
             {{- range $name, $value := $values }}
             {{- /* Kubernetes reads $$ as $, and would take $(NAME) for a variable. */}}
             - {{ printf "%s=%s" $name (ternary $value (toJson $value) (kindIs "string" $value)) | replace "$" "$$" | toJson }}

@@ -8,6 +8,9 @@
 {{- with (.Values.objectStore | default dict).existingSecret }}
 {{- $_ := set $secrets "trine-object-store" (dict "secret" . "path" "/etc/trine-object-store") }}
 {{- end }}
+{{- with .Values.access.signInSecret }}
+{{- $_ := set $secrets "trine-sign-in" (dict "secret" . "path" "/etc/trine-sign-in") }}
+{{- end }}
 {{- $prometheus := include "trine.prometheus.files" . | fromJson }}
 {{- $scheme := include "trine.needsTls" . | empty | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1

@@ -9,12 +9,22 @@ resources: {requests: {cpu: 2, memory: 8Gi}, limits: {memory: 8Gi}}
 persistence: {size: 1.5Ti, storageClassName: fast, accessModes: [ReadWriteOncePod]}
 retention: {metrics: forever, logs: 14d, traces: 36h}
 settings: {metrics.ingestion_rate: 5000000}
-config: {limits: {query_timeout_s: 60}}
+config:
+  limits: {query_timeout_s: 60}
+  access:
+    issuers: {company: {url: "https://id.example.org", audiences: [grafana]}}
+    sign_in: {issuer: company, client_id: trine, public_url: "https://trine.example.org"}
 clusterKey: {existingSecret: keys, key: new, secondKey: old}
 objectStore: {existingSecret: bucket}
 nodeCertificate: {existingSecret: nodes, name: nodes.example}
 tls: {existingSecret: clients, caKey: authority.pem, serverName: trine.example}
-access: {mode: required, existingSecret: first-token, key: admin}
+access:
+  mode: required
+  existingSecret: first-token
+  key: admin
+  signInSecret: client
+  grants:
+    shop: {issuer: company, claims: [groups=shop, "dn=ou=shop"], scopes: [read], tenants: [prod], only: ['{app=~"a$"}']}
 service:
   type: LoadBalancer
   annotations: {a: "1"}

@@ -6,6 +6,6 @@ networkPolicy: {enabled: false}
 podDisruptionBudget: {enabled: false}
 serviceAccount: {create: false}
 rbac: {create: false}
-agent: {enabled: true, metrics: {enabled: false}}
+agent: {enabled: true, serviceAccountToken: true, metrics: {enabled: false}}
 grafana: {datasources: {enabled: false}, dashboards: {enabled: false}}
 prometheus: {object: monitoring/k8s}

@@ -1,4 +1,4 @@
-//! The tokens of the metadata as the surfaces check them.
+//! The tokens, grants and logins of the metadata as the surfaces check them.
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,9 +7,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 use trine_actors::Cluster;
-use trine_actors::meta::Tokens;
+use trine_actors::cluster::Credentials;
+use trine_actors::meta::{GrantRecord, LoginRecord};
 use trine_api::Api;
-use trine_api::credentials::{AccessMode, AccessTable, Holder, Refused, Uses, hash_of};
+use trine_api::backend::{Identity, Login};
+use trine_api::credentials::{
+    AccessMode, AccessTable, Grant, Holder, RESTRICTED_BIT, Refused, Right, Uses, hash_of, parse_only,
+};
 
 use super::admin::access::hex;
 use crate::tls::Ends;
@@ -49,7 +53,7 @@ fn told(api: &Api, weak_points: Vec<String>) -> Told {
 pub(crate) fn at_start(cluster: &Cluster, own: &[(&'static str, String)]) -> AccessTable {
     let config = cluster.config();
     let starts_closed = config.named.first_access_mode == REQUIRED || config.data_dir.join(NOTE).exists();
-    let table = table(&Tokens::default(), REQUIRED, &AccessTable::default(), own);
+    let table = with_tokens(&Credentials::default(), &AccessTable::default(), own);
     AccessTable { mode: AccessMode::Unknown, starts_closed, ..table }
 }
 
@@ -72,16 +76,16 @@ pub(crate) async fn follow(
     }));
     let is_strict = api.access().starts_closed;
     cluster.catch_up(if is_strict { STRICT_PATIENCE } else { PATIENCE }).await;
-    let mut known = None;
+    let mut known: Option<Credentials> = None;
     loop {
-        let (tokens, mode) = cluster.tokens_after(known).await;
+        let credentials = cluster.credentials_after(known.as_ref()).await;
+        let mode = credentials.mode;
         if known.is_none() && mode < cluster.config().named.first_access_mode {
             warn!(
                 "access.first_mode applies only to a new cluster, and this one accepts requests without a token; \
                  `trine admin settings set access.mode=required` closes it"
             );
         }
-        known = Some((tokens.changes(), mode));
         let noted = match mode {
             REQUIRED => std::fs::write(&note, ""),
             _ if note.exists() => std::fs::remove_file(&note),
@@ -90,34 +94,68 @@ pub(crate) async fn follow(
         if let Err(error) = noted {
             warn!(%error, path = %note.display(), "the next start does not know whether requests need a token");
         }
-        api.set_access(table(&tokens, mode, &api.access(), &own));
+        let before = api.access();
+        // Most changes are logins, for which no selector needs to be parsed again.
+        let table = match known.is_some_and(|known| known.tokens.changes() == credentials.tokens.changes()) {
+            true => AccessTable::clone(&before),
+            false => with_tokens(&credentials, &before, &own),
+        };
+        api.set_access(AccessTable {
+            mode: match mode {
+                0 => AccessMode::Off,
+                1 => AccessMode::Observe,
+                _ => AccessMode::Required,
+            },
+            logins: Arc::new(credentials.logins.iter().map(|record| (record.hash, login(record))).collect()),
+            login_changes: credentials.logins.changes(),
+            ignores_policies: !credentials.has_restrictions,
+            ..table
+        });
+        known = Some(credentials);
     }
 }
 
-fn table(tokens: &Tokens, mode: u64, before: &AccessTable, own: &[(&'static str, String)]) -> AccessTable {
+/// A table that has only the tokens and the grants.
+fn with_tokens(credentials: &Credentials, before: &AccessTable, own: &[(&'static str, String)]) -> AccessTable {
+    let Credentials { tokens, rights, .. } = credentials;
     // Uses outlast a change of the table.
     let uses = |hash: &[u8; 32]| before.holders.get(hash).map_or_else(Arc::<Uses>::default, |known| known.uses.clone());
-    let end = |ms: u64| if ms == 0 { i64::MAX } else { i64::try_from(ms).unwrap_or(i64::MAX) };
     let (mut holders, mut certified) = (HashMap::new(), HashMap::new());
     for (name, value) in own {
-        let hash = hash_of(value);
-        let tenants = ["*".to_owned()].into();
-        holders.insert(hash, Holder { name: (*name).into(), scopes: 7, tenants, ends_ms: i64::MAX, uses: uses(&hash) });
+        let (hash, all) = (hash_of(value), right(7, &["*".to_owned()], None));
+        holders.insert(hash, Holder { uses: uses(&hash), ..Holder::new(name, all, i64::MAX) });
     }
     for token in tokens.iter() {
-        let (name, tenants): (Arc<str>, Arc<[String]>) = (token.name.as_str().into(), token.tenants.as_slice().into());
+        let selectors = rights.selectors.get(&token.name).map_or(&[][..], Vec::as_slice);
+        let only = (token.scopes & RESTRICTED_BIT != 0).then_some(selectors);
+        let holder = Holder::new(&token.name, right(token.scopes, &token.tenants, only), end(token.ends_ms));
         for value in &token.values {
-            let ends_ms = end(token.ends_ms).min(end(value.ends_ms));
-            let (name, tenants, uses) = (name.clone(), tenants.clone(), uses(&value.hash));
-            let holder = Holder { name, scopes: token.scopes, tenants, ends_ms, uses };
-            certified.insert(token.name.clone(), Holder { ends_ms: end(token.ends_ms), ..holder.clone() });
-            holders.insert(value.hash, holder);
+            let (ends_ms, uses) = (holder.ends_ms.min(end(value.ends_ms)), uses(&value.hash));
+            certified.insert(token.name.clone(), Holder { uses: uses.clone(), ..holder.clone() });
+            holders.insert(value.hash, Holder { ends_ms, uses, ..holder.clone() });
         }
     }
-    let mode = match mode {
-        0 => AccessMode::Off,
-        1 => AccessMode::Observe,
-        _ => AccessMode::Required,
+    let grant = |GrantRecord { issuer, claims, scopes, tenants, only }: &GrantRecord| Grant {
+        issuer: issuer.clone(),
+        claims: claims.clone(),
+        right: right(*scopes, tenants, (!only.is_empty()).then_some(only)),
     };
-    AccessTable { mode, holders, certified, starts_closed: false }
+    let grants = rights.grants.values().map(grant).collect();
+    AccessTable { holders, certified, grants, changes: tokens.changes(), ..AccessTable::default() }
+}
+
+/// Selectors that this release cannot read show nothing.
+fn right(scopes: u8, tenants: &[String], only: Option<&[String]>) -> Right {
+    Right { scopes, tenants: tenants.into(), only: only.map(|texts| parse_only(texts).unwrap_or_default().into()) }
+}
+
+fn login(LoginRecord { hash, issuer, subject, name, claims, ends_ms, .. }: &LoginRecord) -> Login {
+    let identity =
+        Identity { issuer: issuer.clone(), subject: subject.clone(), name: name.clone(), claims: claims.clone() };
+    Login { hash: *hash, identity: Arc::new(identity), ends_ms: i64::try_from(*ends_ms).unwrap_or(i64::MAX) }
+}
+
+/// The metadata has 0 for no end.
+fn end(ms: u64) -> i64 {
+    if ms == 0 { i64::MAX } else { i64::try_from(ms).unwrap_or(i64::MAX) }
 }

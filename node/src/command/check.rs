@@ -91,16 +91,16 @@ fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
         if problems.is_empty() { refused(error) } else { failed(file, &problems) }
     })?;
     if !syntax_only {
-        let inputs =
-            config.input_files().into_iter().filter(|(_, path)| !path.as_os_str().is_empty() && !path.exists());
+        let inputs = config.input_files().filter(|(_, path)| !path.as_os_str().is_empty() && !path.exists());
         let missing: Vec<_> = inputs
-            .map(|(key, path)| format!("{key}: {} does not exist", crate::config::shown_file(key, path)))
+            .map(|(key, path)| format!("{key}: {} does not exist", crate::config::shown_file(&key, path)))
             .collect();
         if !missing.is_empty() {
             return Err(failed(file, &missing));
         }
         config.object_store.check_files().map_err(|error| refused(error.into()))?;
         config.own_tokens().map_err(refused)?;
+        crate::backend::issuers::load(&config.access).map_err(refused)?;
         config.cluster.certificate().map_err(refused)?;
         tls::load(&config.tls, &Ends::default()).map_err(refused)?;
     }

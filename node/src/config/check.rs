@@ -77,6 +77,7 @@ impl Config {
                 return bad(key, error.to_string());
             }
         }
+        self.access.check_issuers()?;
         self.operator()?;
         self.alertmanagers()?;
         self.object_store.check()?;

@@ -37,11 +37,19 @@ fn fields_of(source: &str, name: &str) -> (String, Vec<(String, String, String)>
 
 fn sections(source: &str) -> Vec<Section> {
     let (_, sections) = fields_of(source, "Config");
-    let section = |(name, kind, _): (String, String, String)| {
-        let (about, fields) = fields_of(source, &kind);
-        Section { name, about, fields: fields.into_iter().map(|(field, _, said)| (field, said)).collect() }
-    };
-    sections.into_iter().map(section).collect()
+    sections.into_iter().flat_map(|(name, kind, _)| with_inner(source, name, &kind)).collect()
+}
+
+/// A section, followed by those in it.
+fn with_inner(source: &str, name: String, kind: &str) -> Vec<Section> {
+    let (about, fields) = fields_of(source, kind);
+    let (inner, own): (Vec<_>, Vec<_>) = fields.into_iter().partition(|(_, kind, _)| kind.contains("Section"));
+    let inner = inner.iter().flat_map(|(field, kind, _)| match kind.strip_prefix("BTreeMap<String, ") {
+        Some(kind) => with_inner(source, format!("{name}.{field}.NAME"), kind.trim_end_matches('>')),
+        None => with_inner(source, format!("{name}.{field}"), kind),
+    });
+    let fields = own.into_iter().map(|(field, _, said)| (field, said)).collect();
+    std::iter::once(Section { name: name.clone(), about, fields }).chain(inner).collect()
 }
 
 /// The flag that sets a key, as `Config::override_with` says.
@@ -52,11 +60,13 @@ fn flag_of(source: &str, section: &str, field: &str) -> Option<String> {
 }
 
 fn render(source: &str) -> Page {
-    let defaults = toml::Table::try_from(Config::default()).expect("the defaults are TOML");
+    let mut defaults = Config::default();
+    defaults.access.issuers.insert("NAME".to_owned(), Default::default());
+    let defaults = toml::Value::try_from(defaults).expect("the defaults are TOML");
     let mut page = Page::default();
     page.line(
         "# Configuration\n\n\
-         This page is generated from `node/src/config/sections.rs` and `bucket/src/config.rs` by `.ci/fix`.\n\n\
+         This page is generated from the sections in `node/src/config` and `bucket/src/config.rs` by `.ci/fix`.\n\n\
          `trine node` reads its settings from four places: the defaults, a TOML file (`--config FILE` or `TRINE_CONFIG`), the\n\
          environment, and flags. A later place overrides an earlier one. The key `data_dir` of `[node]` is\n\
          `TRINE__NODE__DATA_DIR` in the environment and `--set node.data_dir=…` as a flag. Some keys also have a flag of their\n\
@@ -65,8 +75,11 @@ fn render(source: &str) -> Page {
     );
     for Section { name, about, fields } in sections(source) {
         page.line(format_args!("\n## `[{name}]`\n\n{about}\n\n| key | default | flag | meaning |\n|---|---|---|---|"));
-        let values = defaults[&name].as_table().expect("a section is a table");
-        assert_eq!(values.len(), fields.len(), "fields of [{name}] that only the source or only the defaults have");
+        let values =
+            name.split('.').fold(&defaults, |table, key| &table[key]).as_table().expect("a section is a table");
+        let is_section = |value: &&toml::Value| value.as_table().is_some_and(|table| !table.is_empty());
+        let own = values.iter().filter(|(_, value)| !is_section(value));
+        assert_eq!(own.count(), fields.len(), "fields of [{name}] that only the source or only the defaults have");
         for (field, said) in fields {
             assert!(!said.is_empty(), "{name}.{field} does not say what it means");
             let flag = flag_of(source, &name, &field).map_or(String::new(), |f| format!("`{f}`"));
@@ -78,6 +91,8 @@ fn render(source: &str) -> Page {
 
 #[test]
 fn the_document_says_what_the_structs_say() {
-    let bucket = include_str!("../../../bucket/src/config.rs").replace("pub ", "pub(crate) ");
-    render(&[include_str!("../config.rs"), include_str!("sections.rs"), &bucket].concat()).check("config.md");
+    let others = [include_str!("../../../bucket/src/config.rs"), include_str!("../../../api/src/identity/sections.rs")];
+    let others = others.concat().replace("pub ", "pub(crate) ");
+    render(&[include_str!("../config.rs"), include_str!("sections.rs"), include_str!("access.rs"), &others].concat())
+        .check("config.md");
 }

@@ -28,9 +28,14 @@ impl Config {
                 Error::Config { key, .. } => remove(&mut table, places.get_ref(), key),
                 _ => None,
             };
-            // The keys of this section need each other, so a default would cause an error of its own.
+            // The keys of these sections need each other, so a default would cause an error of its own.
             if matches!(&error, Error::Config { key, .. } if key.starts_with("object_store.")) {
                 table.remove("object_store");
+            }
+            if matches!(&error, Error::Config { key, .. } if key.starts_with("access.sign_in.") || key.starts_with("access.issuers."))
+                && let Some(access) = table.get_mut("access").and_then(toml::Value::as_table_mut)
+            {
+                access.retain(|key, _| !matches!(key, "sign_in" | "issuers"));
             }
             // An error that outlasts its key comes from the environment.
             problems.retain(|(_, earlier)| *earlier != message);

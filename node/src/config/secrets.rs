@@ -15,13 +15,13 @@ const SECRET_BYTES_MIN: usize = 16;
 /// Value of `cluster.second_key` that stands for nodes without a key.
 const NO_KEY: &str = "none";
 
-fn bad(key: &str, reason: &str) -> Error {
+pub(super) fn bad(key: &str, reason: &str) -> Error {
     Error::Config { key: key.to_owned(), reason: format!(": {reason}") }
 }
 
 /// A file as an error names it. People write a secret itself in place of its path, so such a path is left out.
 pub(crate) fn shown_file(key: &str, file: &Path) -> String {
-    if key.ends_with("key_file") || key.ends_with("token_file") {
+    if ["key_file", "token_file", "secret_file"].iter().any(|end| key.ends_with(end)) {
         "the file".to_owned()
     } else {
         file.display().to_string()

@@ -194,47 +194,6 @@ impl Default for ClusterSection {
     }
 }
 
-/// Credentials of clients. The setting `access.mode` says whether requests need them: see docs/operations/access.md.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct AccessConfig {
-    /// The `access.mode` of a cluster that this node founds: `off`, `observe` or `required`. It never changes an existing
-    /// cluster. With `required`, the node is also closed until it knows the mode of its cluster.
-    pub(crate) first_mode: FirstMode,
-    /// File with a token that has all rights on this node, to make the first tokens with.
-    pub(crate) token_file: PathBuf,
-    /// Show `/metrics` to everybody, also where requests need a token.
-    pub(crate) open_metrics: bool,
-    /// Record each read in the audit trail, too, with its path and tenant.
-    pub(crate) audit_reads: bool,
-    /// Shortest retention of the audit trail, in seconds. No setting of the cluster shortens it. Give all nodes the same value.
-    pub(crate) audit_retention_s: u64,
-    /// File that also gets this node's audit records, as lines of JSON. `-` is the standard output. Empty: no copy.
-    pub(crate) audit_file: PathBuf,
-}
-
-impl Default for AccessConfig {
-    fn default() -> Self {
-        Self {
-            first_mode: FirstMode::Off,
-            token_file: PathBuf::new(),
-            open_metrics: false,
-            audit_reads: false,
-            audit_retention_s: 365 * 24 * 3600,
-            audit_file: PathBuf::new(),
-        }
-    }
-}
-
-/// Values of the setting `access.mode`, with their numbers in the metadata.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum FirstMode {
-    Off = 0,
-    Observe = 1,
-    Required = 2,
-}
-
 /// TLS for clients, on all listeners but `rpc` and `gossip`. Changed files are used without a restart.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -1,4 +1,4 @@
-//! Documents of `/admin/v1/tokens` and `/admin/v1/access`.
+//! Documents of `/admin/v1/tokens`, `/admin/v1/grants`, `/admin/v1/logins` and `/admin/v1/access`.
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -14,6 +14,10 @@ pub struct AdminToken {
     #[serde(default)]
     #[schema(required)]
     pub strict: bool,
+    /// Selectors of the data that the token may read. Without any, it reads all.
+    #[serde(default)]
+    #[schema(required)]
+    pub only: Vec<String>,
     #[schema(required)]
     pub expires_unix_ms: Option<u64>,
     /// Values that clients may send, oldest first.
@@ -51,6 +55,60 @@ pub struct TokenRequest {
     // Nodes of 0.3.0 refuse the field, so it is sent only if it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// Selectors such as `{namespace="shop"}`. The token reads only data that matches one. It needs `read` as its only scope.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<String>,
+}
+
+/// Rights of everybody who has certain claims from one issuer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GrantRequest {
+    /// Name of an issuer in the nodes' configuration.
+    pub issuer: String,
+    /// All of them must match.
+    pub claims: Vec<GrantClaim>,
+    /// As for a token. A JWT never gets `admin` or `delete`.
+    pub scopes: Vec<String>,
+    /// Names of tenants, or patterns with `*`. Only `admin` needs none.
+    #[serde(default)]
+    #[schema(required)]
+    pub tenants: Vec<String>,
+    /// Selectors of the visible data, as for a token.
+    #[serde(default)]
+    #[schema(required)]
+    pub only: Vec<String>,
+}
+
+/// A claim that equals a value, or is a list that contains it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GrantClaim {
+    /// Name of the claim, or a JSON pointer such as `/realm_access/roles`.
+    pub name: String,
+    pub value: String,
+}
+
+/// A grant with its name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminGrant {
+    pub name: String,
+    pub issuer: String,
+    pub claims: Vec<GrantClaim>,
+    pub scopes: Vec<String>,
+    pub tenants: Vec<String>,
+    pub only: Vec<String>,
+}
+
+/// One sign-in of a person, in a browser or a terminal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminLogin {
+    pub name: String,
+    pub issuer: String,
+    /// The issuer's id of the person.
+    pub subject: String,
+    pub made_unix_ms: u64,
+    pub ends_unix_ms: u64,
 }
 
 /// How to rotate a token.
@@ -83,6 +141,10 @@ pub struct AdminAccess {
     #[serde(default)]
     #[schema(required)]
     pub weak_points: Vec<String>,
+    /// Names of the issuers in the configuration of the node that answers.
+    #[serde(default)]
+    #[schema(required)]
+    pub issuers: Vec<String>,
 }
 
 /// A kind of refused requests.

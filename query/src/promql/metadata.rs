@@ -7,6 +7,7 @@ use trine_store::index::Matcher;
 use trine_store::model::Labels;
 
 use super::fragment::{self, Frame, Lookup, LookupKind, MatcherSet, Request};
+use super::parser::METRIC_NAME;
 use super::{SAMPLES_MAX, fetch, labels};
 use crate::error::{Error, Result};
 use crate::memory::{self, Charge, labels_bytes, text_bytes};
@@ -86,15 +87,17 @@ pub async fn label_values(
     texts(scatter, ctx, lookup(LookupKind::LabelValues, Some(name), sets, start_ms, end_ms, limit), limit).await
 }
 
-/// Metadata of one metric family or of all, by family; `limit` counts entries.
+/// Endings of the names of a family's series.
+const SUFFIXES: [&str; 9] = ["", "_total", "_bucket", "_sum", "_count", "_created", "_info", "_gsum", "_gcount"];
+
+/// Metadata of one metric family or of all, by family. A restricted reader gets the families of its series.
 pub async fn metric_metadata(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
     metric: Option<&str>,
-    limit: usize,
 ) -> Result<Metadata<Vec<FamilyMetadata>>> {
     let (mut found, mut held) = (Vec::new(), ctx.memory.open());
-    let completeness = ask(scatter, ctx, lookup(LookupKind::Metadata, metric, &[], 0, 0, limit), |frame| {
+    let mut completeness = ask(scatter, ctx, lookup(LookupKind::Metadata, metric, &[], 0, 0, 0), |frame| {
         for f in frame.families {
             held.add(text_bytes(&f.family) + text_bytes(&f.help) + text_bytes(&f.unit))?;
             let metric_type = u8::try_from(f.metric_type).map_err(|_| corrupt("metric type"))?;
@@ -103,9 +106,20 @@ pub async fn metric_metadata(
         Ok(())
     })
     .await?;
+    // The shards cannot decide this, because a family and its series lie in different ones.
+    if !ctx.restrictions.is_none() && !found.is_empty() {
+        let names_of = |family: &str| SUFFIXES.map(|suffix| format!("{family}{suffix}"));
+        let of_family = |family| vec![Matcher::any_of(METRIC_NAME, names_of(family).iter().map(String::as_str))];
+        let sets = Vec::from_iter(metric.map(of_family));
+        let visible = label_values(scatter, ctx, METRIC_NAME, &sets, i64::MIN, i64::MAX, 0).await?;
+        found.retain(|one| names_of(&one.family).iter().any(|name| visible.value.binary_search(name).is_ok()));
+        if completeness.whole() == completeness.shards.len() {
+            completeness = visible.completeness;
+        }
+    }
     found.sort();
     found.dedup();
-    Ok(cut(found, limit, completeness, held))
+    Ok(cut(found, 0, completeness, held))
 }
 
 fn corrupt(reason: &str) -> Error {

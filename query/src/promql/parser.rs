@@ -40,6 +40,11 @@ pub fn parse_selector(text: &str) -> Result<Vec<Matcher>> {
     Ok(selector.matchers)
 }
 
+/// Reads a selector like [`parse_selector`], but also one that matches a series without labels.
+pub fn parse_matchers(text: &str) -> Result<Vec<Matcher>> {
+    Ok(Parser::new(text).only_selector().map_err(|error| word(text, &error))?.matchers)
+}
+
 fn word(query: &str, error: &SyntaxError) -> Error {
     let place = match line_col(query, error.span.start) {
         _ if query.is_empty() => "unknown position".to_owned(),

@@ -233,6 +233,11 @@ impl SeriesSource for StoreSource<'_> {
     fn sealed(&self, range: (i64, i64)) -> Option<Vec<u8>> {
         let mut name = Vec::new();
         codec::put_bytes(&mut name, self.tenant.as_bytes());
+        match &self.view.restriction {
+            Some(restriction) => restriction.encode(&mut name),
+            // No restriction begins with this byte.
+            None => name.push(0),
+        }
         self.view.sealed(self.tenant, range)?.for_each(|block| codec::put_uvarint(&mut name, block));
         Some(name)
     }

@@ -10,7 +10,7 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::logql::{self, Direction, LogInstant, LogQuery};
 use trine_query::memory::{Exceeded, QueryMemory};
 use trine_query::promql::{self, InstantQuery, RangeQuery};
-use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter, ShardAnswer};
 use trine_query::stop::Stop;
 use trine_query::traceql::{self, SearchQuery, SearchRequest};
 use trine_query::{Error, Result, run_fragment};
@@ -177,7 +177,10 @@ fn traces(victim: &Victim) -> RowsView {
 
 fn context(memory: &QueryMemory) -> QueryContext {
     let deadline = Instant::now() + Duration::from_secs(120);
-    QueryContext { strict: true, ..QueryContext::new(Arc::from(TENANT), deadline, memory.account()) }
+    QueryContext {
+        strict: true,
+        ..QueryContext::new(Arc::from(TENANT), Restrictions::NONE, deadline, memory.account())
+    }
 }
 
 /// Waits until nothing is held: a fragment's thread may end after its query.

@@ -76,7 +76,12 @@ fn views(rng: &mut StdRng) -> [MetricsView; 2] {
         ..Limits::default()
     };
     let heads = vec![head(&[part(rng, 0..9, 20 * HOUR_MS..21 * HOUR_MS)]).view()];
-    [raw, rolled].map(|blocks| MetricsView { blocks, heads: heads.clone(), limits: Arc::new(limits.clone()) })
+    [raw, rolled].map(|blocks| MetricsView {
+        blocks,
+        heads: heads.clone(),
+        limits: Arc::new(limits.clone()),
+        restriction: None,
+    })
 }
 
 fn points(answer: &Answer) -> Vec<(i64, f64)> {

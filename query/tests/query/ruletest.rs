@@ -10,7 +10,7 @@ use trine_query::memory::Account;
 use trine_query::rules::evaluate::PlannedGroup;
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 use trine_query::rules::unit_test::{TestFile, ordered};
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Restrictions};
 
 /// Tests of which one runs, unless all do.
 const OF: usize = 10;
@@ -31,7 +31,12 @@ async fn rules_of_the_kubernetes_mixin() {
             let ctx = QueryContext {
                 strict: true,
                 no_cache: true,
-                ..QueryContext::new(Arc::from("test"), Instant::now() + Duration::from_secs(600), Account::unbounded())
+                ..QueryContext::new(
+                    Arc::from("test"),
+                    Restrictions::NONE,
+                    Instant::now() + Duration::from_secs(600),
+                    Account::unbounded(),
+                )
             };
             let failures = test.run(&file, &groups, &ctx).await;
             assert!(failures.is_empty(), "{name}, test {position} {:?}:\n{}", test.name, failures.join("\n"));

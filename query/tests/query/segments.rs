@@ -11,7 +11,7 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::fragment_items;
 use trine_query::memory::Account;
 use trine_query::promql::{self, Answer, RangeQuery, SegmentCache};
-use trine_query::scatter::{Item, QueryContext, Scatter};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter};
 use trine_store::limits::{DeleteSeries, Limits, Tombstone};
 use trine_store::model::Labels;
 use trine_store::model::signal::key_hash;
@@ -120,8 +120,11 @@ pub(crate) fn ask(
     no_cache: bool,
 ) -> Answer {
     let deadline = Instant::now() + Duration::from_secs(120);
-    let ctx =
-        QueryContext { strict: true, no_cache, ..QueryContext::new(Arc::from(TENANT), deadline, Account::unbounded()) };
+    let ctx = QueryContext {
+        strict: true,
+        no_cache,
+        ..QueryContext::new(Arc::from(TENANT), Restrictions::NONE, deadline, Account::unbounded())
+    };
     let lookback_ms = promql::LOOKBACK_MS_DEFAULT;
     let query = RangeQuery { query: query.to_owned(), start_ms, end_ms, step_ms, lookback_ms, limit: 0 };
     block_on(promql::range(node, &ctx, &query)).unwrap()

@@ -63,11 +63,23 @@ impl Attrs {
 
     /// Scope and value of each attribute with a key. Decodes no other value.
     pub fn with_key<'a>(&'a self, key: &'a str) -> impl Iterator<Item = (Scope, Value)> + 'a {
+        self.chosen(move |_, other| other == key.as_bytes())
+    }
+
+    /// The first attribute of the resource with a name, in which `_` and `.` count as equal.
+    pub(crate) fn of_resource(&self, name: &str) -> Option<Value> {
+        let plain = |byte: &u8| if *byte == b'.' { b'_' } else { *byte };
+        let is_named =
+            |key: &[u8]| key.len() == name.len() && key.iter().map(plain).eq(name.as_bytes().iter().map(plain));
+        self.chosen(|scope, key| scope == Scope::Resource && is_named(key)).next().map(|(_, value)| value)
+    }
+
+    fn chosen(&self, is_wanted: impl Fn(Scope, &[u8]) -> bool) -> impl Iterator<Item = (Scope, Value)> {
         let mut r = Reader::new(&self.0);
         std::iter::from_fn(move || {
             while !r.is_empty() {
                 let (scope, value_type) = (Scope::from_u8(r.u8("attribute scope").ok()?)?, read_type(&mut r).ok()?);
-                if r.bytes("attribute key").ok()? == key.as_bytes() {
+                if is_wanted(scope, r.bytes("attribute key").ok()?) {
                     return Some((scope, Value::decode(&mut r, value_type).ok()?));
                 }
                 Value::skip(&mut r, value_type).ok()?;

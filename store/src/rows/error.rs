@@ -25,6 +25,9 @@ pub enum Error {
     /// The block was damaged and its file taken away; it comes back once it is healed.
     #[error("row block {block} is damaged and in quarantine")]
     Lost { block: String },
+    /// The read would mix visible and hidden streams.
+    #[error("this read is not possible with a restriction")]
+    Restricted,
 }
 
 /// Result of the row engine's readers.

@@ -36,6 +36,9 @@ pub(crate) enum Form<'a> {
     Values(Scope, &'a str),
     Traces,
     Tree,
+    /// The same two for a restricted reader, with the hash of the visible rows.
+    VisibleTraces(u64),
+    VisibleTree(u64),
     Repeats,
     /// The order of a tail batch of log lines.
     Sorted,
@@ -102,6 +105,8 @@ impl Form<'_> {
             Self::Rootless => (26, 0),
             Self::Linked(section) => (27, section),
             Self::Picked => (28, 0),
+            Self::VisibleTraces(rows) => (29, rows),
+            Self::VisibleTree(rows) => (30, rows),
         };
         detail << 5 | tag
     }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use super::needles::Needles;
 use super::stream::StreamInfo;
-use crate::index::Matcher;
+use crate::index::{Matcher, Restriction};
 use crate::limits::TraceIds;
 use crate::memory::Account;
 use crate::model::{Scope, intrinsic};
@@ -16,6 +16,22 @@ pub enum StreamSelector {
     All,
     /// Log streams whose labels satisfy every matcher.
     Matching(Vec<Matcher>),
+    /// The streams that a restricted reader sees. A [`super::RowsView`] sets it.
+    Visible(Arc<Restriction>),
+}
+
+impl StreamSelector {
+    pub(super) fn within(&self, restriction: Option<&Arc<Restriction>>) -> Self {
+        match (self, restriction) {
+            (Self::All, Some(restriction)) => Self::Visible(restriction.clone()),
+            (Self::Matching(matchers), Some(restriction)) => Self::Visible(Arc::new(restriction.and(matchers))),
+            _ => self.clone(),
+        }
+    }
+
+    pub(super) fn restriction(&self) -> Option<&Arc<Restriction>> {
+        if let Self::Visible(restriction) = self { Some(restriction) } else { None }
+    }
 }
 
 /// One of `count` sets into which streams fall by their hash.

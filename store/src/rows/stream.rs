@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use crate::codec::Error;
+use crate::index::Restriction;
 use crate::model::signal::{Slot, slot_of_hash};
 use crate::model::{Attr, Attrs, Labels, Scope, Signal, Value};
 
@@ -59,6 +60,13 @@ impl StreamInfo {
         match &self.key {
             StreamKey::Labels(labels) => Some(labels),
             StreamKey::Attrs(_) => None,
+        }
+    }
+
+    pub(crate) fn is_shown(&self, restriction: &Restriction) -> bool {
+        match &self.key {
+            StreamKey::Labels(labels) => restriction.shows(labels.as_bytes()),
+            StreamKey::Attrs(attrs) => restriction.shows_resource(attrs),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::attr_names::{attr_columns, attr_values};
 use super::block::{Block, Section};
-use super::error::Result;
+use super::error::{Error, Result};
 use super::format::Version;
 use super::head::HeadView;
 use super::logs::{Arrivals, LogChunks};
@@ -18,9 +18,10 @@ use super::row::{RowBatch, TraceRows};
 use super::scan::{RowScan, ScanStats, StreamSelector};
 use super::select::Selection;
 use super::slices::{self, Extent, Slice};
-use super::spans::{NEAR_NS, SpanChunks, SpanSource, TracePieces, TraceScan, lookup, pieces_with};
+use super::spans::{NEAR_NS, ShownSpans, SpanChunks, SpanSource, TracePieces, TraceScan, lookup, pieces_with};
 use super::stream::StreamInfo;
 use crate::block_cache::BlockCache;
+use crate::index::Restriction;
 use crate::limits::{Cutoffs, HiddenLines, HiddenTraces, LineTombstone, LineTombstones};
 use crate::memory::Account;
 use crate::model::{Scope, Signal, Value, ValueType, slot_of_trace};
@@ -43,6 +44,8 @@ pub struct RowsView {
     /// Slots of a shard that was split. Chunks and lookups of traces leave out the rows of other shards. Lists of names and
     /// values do not, because an answer has each of these once.
     pub share: Option<Arc<Share>>,
+    /// The streams that the reader may see. Reads of spans that cannot obey it fail with [`Error::Restricted`].
+    pub restriction: Option<Arc<Restriction>>,
     /// Keeps decoded columns from one query to the next.
     pub cache: Option<Arc<BlockCache>>,
     /// The newest log lines, for tails. Heads or blocks have them, too.
@@ -69,6 +72,7 @@ impl RowsView {
             hidden: HiddenLines::default(),
             hidden_traces: HiddenTraces::default(),
             share: None,
+            restriction: None,
             cache: None,
             arrivals: Arc::default(),
         }
@@ -104,7 +108,7 @@ impl RowsView {
         if slices.iter().all(|slice| slice.scan.class.count == 1) {
             return Ok(slices);
         }
-        Ok(slices::cut(scan, self.extents(scan, &scan.streams)?))
+        Ok(slices::cut(scan, self.extents(scan, &scan.streams.within(self.restriction.as_ref()))?))
     }
 
     fn extents(&self, scan: &RowScan, selector: &StreamSelector) -> Result<Vec<Extent>> {
@@ -160,14 +164,14 @@ impl RowsView {
     pub fn traces_by_id(&self, tenant: &str, ids: &BTreeSet<[u8; 16]>, memory: &Account) -> Result<Vec<TraceRows>> {
         let (ids, sections) = self.sections_of_traces(tenant, ids, memory)?;
         let stored = (sections, self.in_heads(tenant).map(SpanSource::from));
-        lookup(stored, &ids, self.cutoffs.of(tenant), &self.reading(memory))
+        lookup(stored, &ids, &self.shown(tenant), &self.reading(memory))
     }
 
     /// Lists the pieces of a trace of any size.
     pub fn trace_pieces(&self, tenant: &str, id: [u8; 16], memory: &Account) -> Result<TracePieces> {
         let (shown, sections) = self.sections_of_traces(tenant, &BTreeSet::from([id]), memory)?;
         let stored = (sections, self.in_heads(tenant).map(SpanSource::from));
-        TracePieces::find(stored, id, &shown, self.cutoffs.of(tenant), self.reading(memory))
+        TracePieces::find(stored, id, &shown, self.shown(tenant), self.reading(memory))
     }
 
     /// Returns the ids that this shard shows, and the sections to search for them.
@@ -192,6 +196,7 @@ impl RowsView {
     /// Traces with a span that starts in the scan's time range, each with all its spans whatever their time. Streams,
     /// order, needles and conditions of the scan are not used.
     pub fn traces(&self, scan: &RowScan) -> Result<TraceScan> {
+        self.check_unrestricted()?;
         TraceScan::new(
             self.unexpired(scan),
             self.span_sources(scan, ALL_TIMES)?.collect::<Result<_>>()?,
@@ -240,6 +245,7 @@ impl RowsView {
         (min_ns, max_ns): (i64, i64),
         memory: &Account,
     ) -> Result<Vec<(Scope, String, ValueType)>> {
+        self.check_unrestricted()?;
         let scan = self.unexpired(&RowScan::charged(tenant, (min_ns, max_ns), memory));
         attr_columns(&scan, &self.sources(&scan)?)
     }
@@ -254,6 +260,7 @@ impl RowsView {
         limit: usize,
         memory: &Account,
     ) -> Result<Vec<Value>> {
+        self.check_unrestricted()?;
         let scan = self.unexpired(&RowScan::charged(tenant, (min_ns, max_ns), memory));
         let range = (scan.min_ns, scan.max_ns);
         attr_values(self.span_sources(&scan, range)?, (scope, key), range, limit, &self.reading(memory))
@@ -269,9 +276,19 @@ impl RowsView {
         Self { cutoffs: Arc::default(), ..self.clone() }
     }
 
+    fn check_unrestricted(&self) -> Result<()> {
+        if self.restriction.is_some() { Err(Error::Restricted) } else { Ok(()) }
+    }
+
+    fn shown(&self, tenant: &str) -> ShownSpans {
+        ShownSpans { expired_ns: self.cutoffs.of(tenant), restriction: self.restriction.clone() }
+    }
+
+    /// Leaves out of a scan all that the reader does not see.
     fn unexpired(&self, scan: &RowScan) -> RowScan {
         let expired_ns = self.cutoffs.of(&scan.tenant);
         RowScan {
+            streams: scan.streams.within(self.restriction.as_ref()),
             expired_ns,
             share: self.shared().cloned(),
             hidden_traces: self.hidden_traces.of(&scan.tenant).cloned(),

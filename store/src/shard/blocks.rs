@@ -144,7 +144,10 @@ fn damage_of(entry: &BlockEntry, error: FileError) -> Result<BlockDamage, FileEr
         },
         FileError::Rows { source, .. } => match source {
             rows::Error::Read { source, .. } => read_damage(source),
-            rows::Error::Version { .. } | rows::Error::Lost { .. } | rows::Error::Memory(_) => None,
+            rows::Error::Version { .. }
+            | rows::Error::Lost { .. }
+            | rows::Error::Memory(_)
+            | rows::Error::Restricted => None,
             rows::Error::Checksum { .. }
             | rows::Error::Decode { .. }
             | rows::Error::Decompress { .. }

@@ -1,6 +1,8 @@
 //! What a reader sees of a shard: immutable, taken by `Arc`, never through the shard's mailbox.
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use crate::index::Restriction;
 use crate::model::Signal;
 use crate::model::tenant::owner_of;
 use crate::rows::RowsView;
@@ -95,6 +97,15 @@ impl ShardView {
         names.extend(self.logs.tenants());
         names.extend(self.traces.tenants());
         names.iter().any(|name| is_own(name)) || Signal::ALL.into_iter().any(in_blocks)
+    }
+
+    /// The view of a reader who may see only some series and streams.
+    pub fn restricted(&self, restriction: &Arc<Restriction>) -> Self {
+        let mut view = self.clone();
+        for of_signal in [&mut view.metrics.restriction, &mut view.logs.restriction, &mut view.traces.restriction] {
+            *of_signal = Some(restriction.clone());
+        }
+        view
     }
 
     /// The view without its cold blocks.

@@ -20,7 +20,7 @@ pub use series::{Series, SeriesSet};
 pub use texts::TextSet;
 
 use super::{Block, Estimate, HeadView, Probe, Result};
-use crate::index::Matcher;
+use crate::index::{Matcher, Restriction};
 use crate::limits::Limits;
 use crate::memory::Account;
 use crate::part::SampleKind;
@@ -39,6 +39,8 @@ pub struct MetricsView {
     pub blocks: Vec<Arc<Block>>,
     /// What is not seen although it is there.
     pub limits: Arc<Limits>,
+    /// The series that the reader may see. [`Self::metadata`] ignores it, because families have no labels.
+    pub restriction: Option<Arc<Restriction>>,
 }
 
 /// Type, help and unit of a metric family, as the newest write gave them.

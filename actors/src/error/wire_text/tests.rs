@@ -176,6 +176,12 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
         ),
         (R::TokenExpired { name: text("a") }, r#"the token "a" has expired; give it a new end with --expires"#),
         (R::UnknownToken { name: text("a") }, r#"there is no token "a""#),
+        (R::SelectorsFull { bytes_max: 5 }, "the selectors of all tokens may have 5 bytes; revoke some tokens first"),
+        (R::UnknownGrant { name: text("g") }, "there is no grant \"g\""),
+        (
+            R::GrantsFull { grants_max: 5, bytes_max: 6 },
+            "at most 5 grants with 6 bytes in all are possible; remove some of them first",
+        ),
         (R::TokensFull { tokens_max: 5, tenants_max: 6 }, "at most 5 tokens with 6 tenants each are possible"),
         (R::UnreadableCommand { reason: text("unknown version 2") }, "metadata command: unknown version 2"),
     ]

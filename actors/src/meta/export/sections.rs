@@ -56,6 +56,9 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         has_new_defaults,
         savings,
         tenant_deletions,
+        rights,
+        held_rights,
+        logins,
     } = state;
     vec![
         Section { level: Level::SECOND, fields: vec![settings, maintenance, balance, rules, tokens, line_deletes] },
@@ -68,6 +71,7 @@ fn sections(state: &mut MetaState) -> Vec<Section<'_>> {
         Section { level: Level::FOURTH, fields: vec![writers, restore_route] },
         Section { level: Level::FOURTH, fields: vec![folders] },
         Section { level: Level::FOURTH, fields: vec![tenant_deletions] },
+        Section { level: Level::FOURTH, fields: vec![rights, held_rights, logins] },
     ]
 }
 

@@ -17,7 +17,7 @@ use trine_query::rules::Sample;
 use trine_query::rules::evaluate::{Evaluation, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 use trine_query::rules::overlay::Overlay;
-use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter, ShardAnswer};
 use trine_store::fair::{Limit, Pool};
 use trine_store::model::{Labels, Slot};
 
@@ -207,6 +207,7 @@ impl RuleEnv for Node {
     fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings {
         let ctx = QueryContext {
             tenant: tenant.clone(),
+            restrictions: Restrictions::NONE,
             deadline: Instant::now().into_std(),
             strict: self.world().bug != Bug::PartialAnswer,
             no_cache: false,

@@ -32,7 +32,7 @@ const OPTIONAL_COUNT_MS: i64 = 5_000;
 pub(super) async fn review(call: &Call, rule: &DropRule, is_needed: bool) -> Result<DropReceipt, ApiError> {
     let mut receipt = DropReceipt { name: rule.name.clone(), ..DropReceipt::default() };
     let listed = call.list("dry run", &format!("drop rule {}", rule.name));
-    let ctx = call.api.listed_context(Some(&listed), &call.tenant, (!is_needed).then_some(OPTIONAL_COUNT_MS), true);
+    let ctx = call.strict_context(&listed, (!is_needed).then_some(OPTIONAL_COUNT_MS));
     match listed.run(fill(call, &ctx, rule, &mut receipt)).await {
         Err(error) if is_needed => {
             let reason = format!("the rule's data could not be checked: {error}; try again, or add it with --force");

@@ -177,7 +177,7 @@ fn check_rule(call: &Call, rule: &KeepRule, is_forced: bool) -> Result<bool, Api
 
 async fn estimate(call: &Call, rule: &KeepRule, timeout_ms: Option<i64>) -> Result<KeepEstimate, ApiError> {
     let listed = call.list("traceql", &rule.traces);
-    let ctx = call.api.listed_context(Some(&listed), &call.tenant, timeout_ms, true);
+    let ctx = call.strict_context(&listed, timeout_ms);
     let found =
         listed.run(estimate_keeping(&call.scatter(), &ctx, &rule.traces, rule.share_ppm, last_day_ns(call))).await?;
     let share = (found.bytes as f64 / found.total_bytes.max(1) as f64).min(1.0);

@@ -25,7 +25,7 @@ const NAMES_MAX: usize = 50;
 /// Returns the warnings about a rule's query for logs.
 pub(super) async fn warnings(call: &Call, query: &str, range_ns: (i64, i64)) -> Vec<String> {
     let listed = call.list("logql", query);
-    let ctx = call.api.listed_context(Some(&listed), &call.tenant, Some(TIMEOUT_MS), true);
+    let ctx = call.strict_context(&listed, Some(TIMEOUT_MS));
     let mut survey = Survey { scatter: call.scatter(), ctx, range_ns, with_ids: 0, without_ids: Vec::new() };
     let outcome = listed.run(survey.run(query)).await;
     let mut warnings = Vec::from_iter(survey.missed());

@@ -28,7 +28,7 @@ pub(super) async fn keep(call: Call) -> Outcome {
     let logs = logs_of(&call)?;
     let trace_id = hex::encode(id);
     let listed = call.list("keep", &trace_id);
-    let ctx = call.api.listed_context(Some(&listed), &call.tenant, None, true);
+    let ctx = call.strict_context(&listed, None);
     let spans = listed.run(trace_by_id(&call.scatter_with_kept(), &ctx, id)).await?.spans_total;
     if spans == 0 {
         return Err(ApiError::NotFound(format!(

@@ -2,7 +2,9 @@
 import { type Ask, get, send } from '../core/http';
 import { type Loaded, useLoad } from '../core/load';
 import type { Labels } from '../core/quote';
+import { isRestricted } from '../core/tenants';
 import type { Alerting as Answer, Matcher, SentAlert as Muting, NewSilence, Silence } from './documents';
+import { contact } from './overview';
 import { EVERY_MS } from './rules';
 
 export type { Matcher, Muting, Silence };
@@ -13,10 +15,13 @@ export interface Alerting extends Answer {
   mutingOf(labels: Labels): Muting | undefined;
 }
 
+/** A restricted user may not read silences. */
+const NONE: Answer = { alertmanagers: 0, alerts: [], silences: [], problem: null, tenant_label: null };
+
 export const labelsKey = (labels: Labels): string => JSON.stringify(Object.entries(labels).sort());
 
 export async function loadAlerting(ask: Ask): Promise<Alerting> {
-  const answer = await get<Answer>(ask, 'trine/v1/alerting');
+  const answer = isRestricted(contact.value.overview, ask.tenant) ? NONE : await get<Answer>(ask, 'trine/v1/alerting');
   const muted = answer.alerts.filter((alert) => alert.inhibited || alert.silenced_by.length > 0);
   const byLabels = new Map(muted.map((alert) => [labelsKey(alert.labels), alert]));
   return { ...answer, tenant: ask.tenant, mutingOf: (labels) => byLabels.get(labelsKey(labels)) };

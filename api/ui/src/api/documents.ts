@@ -25,13 +25,15 @@ export interface components {
              */
             rules: boolean;
             /**
-             * @description Name of the caller's token.
+             * @description Name of the caller's token, or of the person.
              * @default null
              */
             token: string | null;
         };
         /** @description Treatment of requests without credentials, and those that were refused. */
         AdminAccess: {
+            /** @description Names of the issuers in the configuration of the node that answers. */
+            issuers: string[];
             /** @description `off`, `observe` or `required`. The setting `access.mode` changes it. */
             mode: string;
             /** @description Kinds of requests that were refused, or would be if the mode were `required`. The latest come first. */
@@ -420,6 +422,15 @@ export interface components {
             /** @description False if the node goes on in the background. */
             done: boolean;
         };
+        /** @description A grant with its name. */
+        AdminGrant: {
+            claims: components["schemas"]["GrantClaim"][];
+            issuer: string;
+            name: string;
+            only: string[];
+            scopes: string[];
+            tenants: string[];
+        };
         /** @description Damage in the cluster, and replicas that are being replaced. */
         AdminHealing: {
             /** @description Nodes that are drained: they hold no data and can be stopped. */
@@ -670,6 +681,17 @@ export interface components {
         /** @description Limits per tenant, with their use. */
         AdminLimits: {
             limits: components["schemas"]["AdminLimit"][];
+        };
+        /** @description One sign-in of a person, in a browser or a terminal. */
+        AdminLogin: {
+            /** Format: int64 */
+            ends_unix_ms: number;
+            issuer: string;
+            /** Format: int64 */
+            made_unix_ms: number;
+            name: string;
+            /** @description The issuer's id of the person. */
+            subject: string;
         };
         /** @description A block that its shard cannot read. */
         AdminLostBlock: {
@@ -1585,6 +1607,8 @@ export interface components {
             /** Format: int64 */
             expires_unix_ms: number | null;
             name: string;
+            /** @description Selectors of the data that the token may read. Without any, it reads all. */
+            only: string[];
             /** @description `read`, `ingest`, `rules`, `write` and `delete` for the tenants, `admin` for the cluster. */
             scopes: string[];
             /** @description Whether the token's queries fail instead of giving a partial answer. */
@@ -1769,6 +1793,30 @@ export interface components {
             report: components["schemas"]["Report"];
         } | {
             error: string;
+        };
+        /** @description The sender of a request, and its rights. */
+        Caller: {
+            /**
+             * Format: int64
+             * @description Time from which on the credentials are refused.
+             */
+            ends_unix_ms: number | null;
+            /** @description Name of the issuer. Absent for a token. */
+            issuer: string | null;
+            /** @description Name of the token, person or service account. Absent without valid credentials. */
+            name: string | null;
+            /** @description Whether requests need credentials. Otherwise, everybody has all rights. */
+            required: boolean;
+            /** @description One for a token, or one for each grant that matches. */
+            rights: components["schemas"]["CallerRight"][];
+            /** @description The issuer's id of the caller. */
+            subject: string | null;
+        };
+        CallerRight: {
+            /** @description Selectors of the visible data. Without any, all is visible. */
+            only: string[];
+            scopes: string[];
+            tenants: string[];
         };
         /** @description Times by which a healthy cluster has removed the copies of deleted data, unless its settings change. */
         Copies: {
@@ -1979,6 +2027,25 @@ export interface components {
             bytes: number;
             /** @description Shards that were sealed. */
             shards: number[];
+        };
+        /** @description A claim that equals a value, or is a list that contains it. */
+        GrantClaim: {
+            /** @description Name of the claim, or a JSON pointer such as `/realm_access/roles`. */
+            name: string;
+            value: string;
+        };
+        /** @description Rights of everybody who has certain claims from one issuer. */
+        GrantRequest: {
+            /** @description All of them must match. */
+            claims: components["schemas"]["GrantClaim"][];
+            /** @description Name of an issuer in the nodes' configuration. */
+            issuer: string;
+            /** @description Selectors of the visible data, as for a token. */
+            only: string[];
+            /** @description As for a token. A JWT never gets `admin` or `delete`. */
+            scopes: string[];
+            /** @description Names of tenants, or patterns with `*`. Only `admin` needs none. */
+            tenants: string[];
         };
         GroupReport: {
             name: string;
@@ -2687,6 +2754,11 @@ export interface components {
                 };
             };
         };
+        /** @description The answer of `/login/options`, which needs no credentials. */
+        SignInOptions: {
+            /** @description Address of the cluster for people, without a slash at its end. Absent without a company sign-in. */
+            public_url: string | null;
+        };
         /** @enum {string} */
         Signal: "spans" | "logs" | "metrics";
         /** @description Times are Unix ms. */
@@ -2756,6 +2828,11 @@ export interface components {
              */
             refused: components["schemas"]["Refused"][];
             /**
+             * @description Whether the caller may read only a part of the data. It then gets no counts and no refusals.
+             * @default false
+             */
+            restricted: boolean;
+            /**
              * Format: int64
              * @default 0
              */
@@ -2781,6 +2858,8 @@ export interface components {
              */
             expires_s?: number | null;
             name: string;
+            /** @description Selectors such as `{namespace="shop"}`. The token reads only data that matches one. It needs `read` as its only scope. */
+            only?: string[];
             scopes: string[];
             /** @description Whether the token's queries fail instead of giving a partial answer. It needs the scope `read`. */
             strict?: boolean;
@@ -2963,6 +3042,7 @@ export type AdminDropped = components['schemas']['AdminDropped'];
 export type AdminExpiry = components['schemas']['AdminExpiry'];
 export type AdminExpiryNode = components['schemas']['AdminExpiryNode'];
 export type AdminForgotten = components['schemas']['AdminForgotten'];
+export type AdminGrant = components['schemas']['AdminGrant'];
 export type AdminHealing = components['schemas']['AdminHealing'];
 export type AdminHealingRecord = components['schemas']['AdminHealingRecord'];
 export type AdminImbalance = components['schemas']['AdminImbalance'];
@@ -2976,6 +3056,7 @@ export type AdminLedger = components['schemas']['AdminLedger'];
 export type AdminLedgerRow = components['schemas']['AdminLedgerRow'];
 export type AdminLimit = components['schemas']['AdminLimit'];
 export type AdminLimits = components['schemas']['AdminLimits'];
+export type AdminLogin = components['schemas']['AdminLogin'];
 export type AdminLostBlock = components['schemas']['AdminLostBlock'];
 export type AdminLostBlocks = components['schemas']['AdminLostBlocks'];
 export type AdminLostShard = components['schemas']['AdminLostShard'];
@@ -3031,6 +3112,8 @@ export type AdminVerifiedRow = components['schemas']['AdminVerifiedRow'];
 export type Alerting = components['schemas']['Alerting'];
 export type Amount = components['schemas']['Amount'];
 export type BacktestEvent = components['schemas']['BacktestEvent'];
+export type Caller = components['schemas']['Caller'];
+export type CallerRight = components['schemas']['CallerRight'];
 export type Copies = components['schemas']['Copies'];
 export type CreatedSilence = components['schemas']['CreatedSilence'];
 export type DeletionList = components['schemas']['DeletionList'];
@@ -3048,6 +3131,8 @@ export type FinalizeRequest = components['schemas']['FinalizeRequest'];
 export type Finding = components['schemas']['Finding'];
 export type FindingLabel = components['schemas']['FindingLabel'];
 export type FlushReport = components['schemas']['FlushReport'];
+export type GrantClaim = components['schemas']['GrantClaim'];
+export type GrantRequest = components['schemas']['GrantRequest'];
 export type GroupReport = components['schemas']['GroupReport'];
 export type JobState = components['schemas']['JobState'];
 export type JobStatus = components['schemas']['JobStatus'];
@@ -3091,6 +3176,7 @@ export type RotateRequest = components['schemas']['RotateRequest'];
 export type RuleReport = components['schemas']['RuleReport'];
 export type SentAlert = components['schemas']['SentAlert'];
 export type SettingsRequest = components['schemas']['SettingsRequest'];
+export type SignInOptions = components['schemas']['SignInOptions'];
 export type Signal = components['schemas']['Signal'];
 export type Silence = components['schemas']['Silence'];
 export type SpreadRequest = components['schemas']['SpreadRequest'];

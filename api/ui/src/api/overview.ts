@@ -1,10 +1,12 @@
 // State of the node, its clock, and the tenants that the user may see. The page asks for it all the time.
-import { urlOf } from '../core/address';
+import { ROOT, urlOf } from '../core/address';
 import { setClock } from '../core/clock';
 import { messageOf } from '../core/format';
 import { get, HttpError } from '../core/http';
 import { Store, useStore } from '../core/store';
-import type { Overview, Tenant as TenantFacts } from './documents';
+import { isRestricted } from '../core/tenants';
+import { useView } from '../core/view';
+import type { Overview, SignInOptions, Tenant as TenantFacts } from './documents';
 
 export type { Overview, TenantFacts };
 
@@ -13,6 +15,8 @@ export interface Contact {
   overview?: Overview;
   error?: string;
   needsToken?: boolean;
+  /** The node's words for credentials that are valid, but give no rights. */
+  refusal?: string;
 }
 
 const EVERY_MS = 2000;
@@ -26,7 +30,9 @@ async function ask(): Promise<void> {
     setClock(overview.now_ms);
     contact.set({ overview });
   } catch (error) {
-    if (error instanceof HttpError && error.status === 401) contact.set({ needsToken: true });
+    const status = error instanceof HttpError ? error.status : 0;
+    if (status === 401) contact.set({ needsToken: true });
+    else if (status === 403) contact.set({ needsToken: true, refusal: messageOf(error) });
     else contact.set({ overview: contact.value.overview, error: messageOf(error) });
   }
 }
@@ -45,6 +51,16 @@ export function watchOverview(): void {
 }
 
 export const useOverview = (): Overview | undefined => useStore(contact).overview;
+
+/** Whether the user may read only a part of the chosen tenants. Rules, silences and usage are then refused. */
+export const useRestricted = (): boolean => isRestricted(useOverview(), useView().tenant);
+
+/** Returns the address at which the company's sign-in starts, if there is one. It leads back to this page. */
+export async function companySignIn(): Promise<string | undefined> {
+  const { public_url: url } = await get<SignInOptions>({}, 'login/options');
+  const next = location.href.slice(ROOT.href.length);
+  return url ? `${url}/login/start?${new URLSearchParams({ next })}` : undefined;
+}
 
 /** Gives the token to the node, which keeps it in a cookie that scripts cannot read. */
 export async function signIn(token: string): Promise<void> {

@@ -1,8 +1,11 @@
 // Rules and alerts, of metrics and of logs.
 import type { Changes } from '../core/address';
+import { grouped } from '../core/frame';
 import { type Ask, getData } from '../core/http';
 import { type Loaded, useLoad } from '../core/load';
 import type { Labels } from '../core/quote';
+import { isRestricted } from '../core/tenants';
+import { contact } from './overview';
 
 export type Signal = 'metrics' | 'logs';
 
@@ -57,10 +60,22 @@ export const alertingRules = (groups: Group[] = []): GroupRule[] =>
 export const activeAlerts = async (ask: Ask): Promise<Alert[]> =>
   (await getData<{ alerts: Alert[] }>(ask, 'api/v1/alerts')).alerts;
 
+/** A restricted user may read alerts, but no rules. Each name of an alert then stands for a rule without a query. */
+async function groupOfAlerts(ask: Ask, signal: Signal): Promise<Group> {
+  const { alerts } = await getData<{ alerts: Alert[] }>(ask, 'api/v1/alerts', {}, { 'x-trine-rules': signal });
+  const rules = [...grouped(alerts, ({ labels }) => labels.alertname ?? '')].map(([name, own]): Rule => {
+    const state = own.some(isFiring) ? 'firing' : 'pending';
+    const unknown = { query: '', labels: {}, health: 'unknown', lastEvaluation: '', evaluationTime: 0 } as const;
+    return { ...unknown, type: 'alerting', name, state, alerts: own };
+  });
+  return { tenant: ask.tenant, signal, name: '', file: '', interval: 0, rules };
+}
+
 /** The API takes one tenant, and names no rule's language. So each tenant and signal has a request of its own. */
 async function loadGroups(ask: Ask, filter: Changes): Promise<Group[]> {
   const requests = ask.tenant.split('|').flatMap((tenant) =>
     (['metrics', 'logs'] as const).map(async (signal) => {
+      if (isRestricted(contact.value.overview, tenant)) return [await groupOfAlerts({ ...ask, tenant }, signal)];
       const { groups } = await getData<{ groups: Group[] }>({ ...ask, tenant }, 'api/v1/rules', filter, {
         'x-trine-rules': signal,
       });

@@ -116,7 +116,7 @@ export async function getData<T>(ask: Ask, path: string, params: Changes = {}, h
 
 /** An object is sent as JSON, and a text as YAML. The admin API needs no tenant. */
 type Sent = [
-  method: 'POST' | 'PATCH' | 'DELETE',
+  method: 'POST' | 'PUT' | 'PATCH' | 'DELETE',
   path: string,
   content?: object | string,
   ask?: Partial<Ask>,

@@ -7,8 +7,13 @@ const TENANTS_MAX = 64;
 
 export const factsCount = (tenant: TenantFacts): number => tenant.samples + tenant.lines + tenant.spans;
 
-export const tenantsWithData = (overview: Overview): string[] =>
-  overview.tenants.filter((tenant) => tenant.name && factsCount(tenant) > 0).map((tenant) => tenant.name);
+/** A restricted tenant has no counts, so it may have data. */
+export const tenantsWithData = ({ tenants }: Overview): string[] =>
+  tenants.filter((tenant) => tenant.name && (tenant.restricted || factsCount(tenant) > 0)).map(({ name }) => name);
+
+/** Whether the user may read only a part of a tenant, or of one in a list such as `a|b`. */
+export const isRestricted = (overview: Overview | undefined, tenant: string): boolean =>
+  overview?.tenants.some(({ name, restricted }) => restricted && tenant.split('|').includes(name)) ?? false;
 
 /** Whether the tenant's data come from the user, and not from the cluster or the demo. */
 export const isUsers = (overview: Overview, name: string): boolean =>
@@ -19,8 +24,8 @@ export function firstTenant(overview: Overview): string {
   const names = tenantsWithData(overview);
   if (names.includes(overview.default_tenant)) return overview.default_tenant;
   const found = names.find((name) => isUsers(overview, name)) ?? names.find((name) => name === TENANT_DEMO) ?? names[0];
-  const isRestricted = overview.access.required && !overview.access.all_tenants;
-  return found ?? (isRestricted ? overview.tenants[0]?.name : undefined) ?? overview.default_tenant;
+  const seesSome = overview.access.required && !overview.access.all_tenants;
+  return found ?? (seesSome ? overview.tenants[0]?.name : undefined) ?? overview.default_tenant;
 }
 
 /** Whether a text names one tenant, or several as `a|b`. */

@@ -15,8 +15,8 @@ import { SignIn } from './sign-in';
 import { TopBar } from './top-bar';
 
 export function App() {
-  const { overview, error, needsToken } = useStore(contact);
-  if (needsToken) return <SignIn />;
+  const { overview, error, needsToken, refusal } = useStore(contact);
+  if (needsToken) return <SignIn refusal={refusal} />;
   if (overview) return <Frame overview={overview} contactError={error} />;
   return (
     <main class="alone">
@@ -31,7 +31,7 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
   const menu = route && routeOf(route.below ?? route.path)?.menu;
   const tenant = tenantOf(shown, overview);
   const { view, faults } = useMemo(() => viewOf(shown, tenant, tenant === overview.own_tenant), [shown, tenant]);
-  const allowed = route !== undefined && isAllowed(route, overview);
+  const allowed = route !== undefined && isAllowed(route, overview, tenant);
   // The overview comes every two seconds. An equal element spares the page from being drawn again for it.
   const page = useMemo(() => allowed && <Page key={shown.path} route={route} />, [allowed, shown.path]);
 
@@ -75,6 +75,7 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
 
 const NEEDS = {
   read: 'the scope read',
+  whole_tenant: 'the scope read for all data of the tenant',
   admin: 'the scope admin',
   all_tenants: 'the scope admin, or read for all tenants',
 };

@@ -41,8 +41,8 @@ function TroubleCount({ overview: { troubles } }: { overview: Overview }) {
 
 /** The pages that share an entry of the menu. */
 export function SectionTabs({ overview, route }: { overview: Overview; route: Route }) {
-  const { link } = useView();
-  const tabs = tabsOf(route.section, overview);
+  const { link, tenant } = useView();
+  const tabs = tabsOf(route.section, overview, tenant);
   if (tabs.length < 2) return null;
   return (
     <Tabs
@@ -53,12 +53,14 @@ export function SectionTabs({ overview, route }: { overview: Overview; route: Ro
 }
 
 export function Menu({ overview, route, onLeave }: { overview: Overview; route?: Route; onLeave?(): void }) {
-  const { link } = useView();
+  const { link, tenant } = useView();
   // A section's entry opens its first tab.
   const entries = ROUTES.filter((entry) =>
-    entry.section ? tabsOf(entry.section, overview)[0] === entry : entry.menu && isAllowed(entry, overview),
+    entry.section
+      ? tabsOf(entry.section, overview, tenant)[0] === entry
+      : entry.menu && isAllowed(entry, overview, tenant),
   );
-  const current = tabsOf(route?.section, overview)[0]?.path ?? route?.below ?? route?.path;
+  const current = tabsOf(route?.section, overview, tenant)[0]?.path ?? route?.below ?? route?.path;
   return (
     <nav class="menu" aria-label="Pages">
       <a class="brand" href={urlOf('')}>
@@ -86,9 +88,14 @@ export function Menu({ overview, route, onLeave }: { overview: Overview; route?:
           Shortcuts
         </button>
         {overview.access.token !== null && (
-          <button type="button" onClick={signOut}>
-            Sign out <Text value={overview.access.token} max={14} />
-          </button>
+          <>
+            <button type="button" onClick={signOut}>
+              Sign out
+            </button>
+            <span class="account" title={overview.access.token}>
+              <Text value={overview.access.token} />
+            </span>
+          </>
         )}
         <span>Version {overview.version}</span>
       </div>

@@ -1,6 +1,7 @@
 // The pages with their addresses.
 import type { FunctionComponent } from 'preact';
 import { mayReadAllTenants, type Overview } from '../api/overview';
+import { isRestricted } from '../core/tenants';
 import { AlertPage } from '../pages/alerts/alert';
 import { AlertsPage } from '../pages/alerts/alerts';
 import { RuleFormPage } from '../pages/alerts/rule-form';
@@ -42,7 +43,7 @@ export interface Route {
   page: FunctionComponent;
   /** Choices in the top bar that the page follows. */
   uses: ('tenant' | 'range')[];
-  needs: 'read' | 'all_tenants' | 'admin';
+  needs: 'read' | 'whole_tenant' | 'all_tenants' | 'admin';
   /** Group in the menu. Pages without one are reached by links. */
   menu?: 'Explore' | 'Alerting' | 'Operate';
   /** Entry of the menu that has this page as one of its tabs. */
@@ -57,8 +58,9 @@ export interface Route {
 
 const DATA: Pick<Route, 'uses' | 'needs' | 'isView'> = { uses: ['tenant', 'range'], needs: 'read', isView: true };
 const TENANT: Pick<Route, 'uses' | 'needs'> = { uses: ['tenant'], needs: 'read' };
+const WHOLE: Pick<Route, 'uses' | 'needs'> = { ...TENANT, needs: 'whole_tenant' };
 const ADMIN: Pick<Route, 'uses' | 'needs' | 'menu'> = { uses: [], needs: 'admin', menu: 'Operate' };
-const SAVING: Omit<Route, 'path' | 'title' | 'page'> = { ...TENANT, menu: 'Operate', section: 'Storage' };
+const SAVING: Omit<Route, 'path' | 'title' | 'page'> = { ...WHOLE, menu: 'Operate', section: 'Storage' };
 
 export const ROUTES: Route[] = [
   { ...DATA, path: '', title: 'Home', page: StartPage, menu: 'Explore', key: 'h' },
@@ -78,10 +80,10 @@ export const ROUTES: Route[] = [
   { ...DATA, path: 'ui/metrics', title: 'Metrics', page: RelatedMetricsPage, below: 'graph' },
   { ...DATA, path: 'ui/trace/*', title: 'Trace', page: TracePage, uses: ['tenant'], below: 'ui/traces' },
   { path: 'alerts', title: 'Alerts', page: AlertsPage, uses: ['tenant'], needs: 'read', menu: 'Alerting', key: 'a' },
-  { path: 'rules', title: 'Rules', page: RulesPage, uses: ['tenant'], needs: 'read', menu: 'Alerting', key: 'r' },
-  { ...TENANT, path: 'ui/silences', title: 'Silences', page: SilencesPage, menu: 'Alerting' },
+  { ...WHOLE, path: 'rules', title: 'Rules', page: RulesPage, menu: 'Alerting', key: 'r' },
+  { ...WHOLE, path: 'ui/silences', title: 'Silences', page: SilencesPage, menu: 'Alerting' },
   { ...DATA, path: 'ui/alert', title: 'Alert', page: AlertPage, below: 'alerts' },
-  { ...DATA, path: 'ui/rule', title: 'Rule', page: RuleFormPage, below: 'rules', isView: false },
+  { ...DATA, path: 'ui/rule', title: 'Rule', page: RuleFormPage, below: 'rules', isView: false, needs: WHOLE.needs },
   { ...ADMIN, section: 'Cluster', path: 'ui/cluster', title: 'Cluster', page: ClusterPage, key: 'c' },
   { ...ADMIN, section: 'Cluster', path: 'ui/rebalance', title: 'Rebalance', page: RebalancePage },
   { ...ADMIN, section: 'Cluster', path: 'ui/memory', title: 'Memory', page: MemoryPage },
@@ -108,10 +110,12 @@ export const ROUTES: Route[] = [
 export const routeOf = (path: string): Route | undefined =>
   ROUTES.find((route) => (route.path.endsWith('*') ? path.startsWith(route.path.slice(0, -1)) : route.path === path));
 
-export function isAllowed({ needs }: Route, overview: Overview): boolean {
+export function isAllowed({ needs }: Route, overview: Overview, tenant: string): boolean {
+  if (needs === 'whole_tenant')
+    return (!overview.access.required || overview.access.read) && !isRestricted(overview, tenant);
   return needs === 'all_tenants' ? mayReadAllTenants(overview) : !overview.access.required || overview.access[needs];
 }
 
 /** Returns the pages of a section that the user may open. */
-export const tabsOf = (section: Route['section'], overview: Overview): Route[] =>
-  section ? ROUTES.filter((route) => route.section === section && isAllowed(route, overview)) : [];
+export const tabsOf = (section: Route['section'], overview: Overview, tenant: string): Route[] =>
+  section ? ROUTES.filter((route) => route.section === section && isAllowed(route, overview, tenant)) : [];

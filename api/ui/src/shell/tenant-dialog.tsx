@@ -26,6 +26,7 @@ export function TenantDialog({ overview, onClose }: { overview: Overview; onClos
   };
   const facts = (name: string) => {
     const tenant = known.get(name);
+    if (tenant?.restricted) return 'restricted by label';
     const kinds = (['samples', 'lines', 'spans'] as const).filter((kind) => tenant?.[kind]);
     return (
       kinds

@@ -17,8 +17,10 @@ import { realErrorsTests } from './real/errors';
 import { realExplainTests } from './real/explain';
 import { realHostsTests } from './real/hosts';
 import { realLogsTests } from './real/logs';
+import { serviceAccountsTests } from './service-accounts';
 import { servicesTests } from './services';
 import { shellTests } from './shell';
+import { signInTests } from './sign-in';
 import { closeBrowser } from './support/browser';
 import { closeReal, openReal, type Real } from './support/real';
 import { openShop, type Shop } from './support/shop';
@@ -62,6 +64,8 @@ const SUITES: Record<string, () => void> = {
   incidents: realExplainTests,
   cluster: clusterTests,
   proxies: proxiesTests,
+  'sign-in': signInTests,
+  'service-accounts': serviceAccountsTests,
 };
 
 describe('the web UI', () => {

@@ -4,24 +4,10 @@ import { after, before, it } from 'node:test';
 import type { Page } from 'playwright-core';
 import { address, button, card, launched, link, rows, sees, visit } from './support/browser';
 import { nsAgo, pushLines } from './support/data';
-import { startNginx, USER } from './support/nginx';
+import { PREFIX, passTo, startNginx, USER } from './support/nginx';
 import { type Node, startNode, until } from './support/nodes';
 
-/** It is also the beginning of the UI's own routes, `/trine/v1`. */
-const PREFIX = '/trine';
 const LOGS = address('ui/logs', { tenant: 'post', q: '{app="post"}' });
-
-/** The configuration of the manual. A slash after the node's address makes nginx remove the prefix. */
-const passTo = (url: string, host = '$http_host') => `location ${PREFIX}/ {
-  proxy_pass ${url};
-  proxy_http_version 1.1;
-  proxy_set_header Host ${host};
-  proxy_set_header X-Forwarded-Proto $scheme;
-  proxy_set_header Upgrade $http_upgrade;
-  proxy_set_header Connection $http_connection;
-  client_max_body_size 100m;
-  proxy_read_timeout 15m;
-}`;
 
 async function saveView(page: Page): Promise<void> {
   await page.goto(LOGS);

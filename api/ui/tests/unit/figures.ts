@@ -84,7 +84,7 @@ it('draws a quantile only for steps that have spans and lie within the range', (
 
 it('opens a closed banner for a new reason, or if refusals go on', () => {
   const tenant = (time_ms: number, reason: string, name = 'a') => ({
-    ...{ name, samples: 0, lines: 0, spans: 0 },
+    ...{ name, samples: 0, restricted: false, lines: 0, spans: 0 },
     refused: [{ signal: 'logs', reason, facts: 1 }],
     last_refusal: { time_ms, text: '' },
   });
@@ -116,6 +116,7 @@ it("opens the user's data before the demo, and the demo before the cluster's own
     const tenant = (name: string, lines: number) => ({
       name,
       samples: 0,
+      restricted: false,
       lines,
       spans: 0,
       refused: [],

@@ -4,10 +4,10 @@
 //! printed first; `TRINE_DIFFERENTIAL_SEED` gives another, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where
 //! Prometheus 3 differs from 2.42 is a table: [`rules`]. In a second run Trine gets the data by `trine import` of a snapshot.
 mod answer;
-mod data;
-mod expression;
-mod generate;
-mod rules;
+pub(crate) mod data;
+pub(crate) mod expression;
+pub(crate) mod generate;
+pub(crate) mod rules;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -6,13 +6,13 @@
 //! seed is fixed and printed first. `TRINE_DIFFERENTIAL_SEED` gives another, `TRINE_DIFFERENTIAL_QUESTIONS` sets the
 //! number of questions, and `TRINE_RECORD=1` writes the sample anew. Without a Loki, the test replays that sample.
 mod answer;
-mod data;
+pub(crate) mod data;
 mod deletes;
-mod generate;
+pub(crate) mod generate;
 pub(crate) mod peer;
 mod push;
 mod query;
-mod request;
+pub(crate) mod request;
 mod rules;
 mod sample;
 mod summaries;

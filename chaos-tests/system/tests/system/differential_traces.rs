@@ -6,11 +6,11 @@
 //! is a list: [`rules`] and [`series`].
 mod answer;
 mod metrics;
-mod questions;
+pub(crate) mod questions;
 mod rules;
 mod sample;
 mod series;
-mod spans;
+pub(crate) mod spans;
 pub(crate) mod tempo;
 
 use std::collections::{BTreeMap, BTreeSet};

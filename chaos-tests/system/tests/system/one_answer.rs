@@ -3,7 +3,7 @@
 //! Two tenants have the same lines, spans and samples. One writes between flushes, so that its data is spread over blocks and
 //! memory from the start. The other writes everything behind them. The seed is fixed; `TRINE_ONE_ANSWER_SEED` gives another.
 mod data;
-mod questions;
+pub(crate) mod questions;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

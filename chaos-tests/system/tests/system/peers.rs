@@ -5,6 +5,7 @@
 //! `TRINE_PEER_NODES` says. Tests of the cluster always have three.
 mod access;
 mod across;
+mod by_label;
 mod deleted_tenants;
 pub(crate) mod deleted_traces;
 mod deletion;

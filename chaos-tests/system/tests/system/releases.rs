@@ -6,6 +6,7 @@ mod back;
 mod first;
 pub(crate) mod kept;
 mod refused;
+mod rights;
 mod services;
 mod upgrade;
 

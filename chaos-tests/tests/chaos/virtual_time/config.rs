@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use trine_actors::host::level::announced;
 use trine_actors::{ClusterConfig, NamedSettings, Retention, RulerConfig};
 use trine_query::memory::Account;
-use trine_query::scatter::QueryContext;
+use trine_query::scatter::{QueryContext, Restrictions};
 use trine_store::shard::CompactionPolicy;
 
 pub(crate) const TENANT: &str = "default";
@@ -72,6 +72,7 @@ pub(crate) fn query_context(timeout: Duration) -> QueryContext {
         strict: false,
         no_cache: false,
         count_steps: false,
+        restrictions: Restrictions::NONE,
         slots: Default::default(),
         memory: Account::unbounded(),
     }

@@ -84,7 +84,8 @@ fn streams(source: &Json) -> bool {
 
 fn traces(url: &str, token_variable: Option<&str>) -> Json {
     let tenant = Tenant { name: "a".to_owned(), ways: Vec::new(), scrape_s: 15 };
-    let [_, _, mut source] = of_tenant(&tenant, &Connection { url, token_variable, tenant_variable: None });
+    let [_, _, mut source] =
+        of_tenant(&tenant, &Connection { url, token_variable, tenant_variable: None, forwards_identity: false });
     if let Some(variable) = token_variable {
         refer_to_token(&mut source, variable);
     }

@@ -1,17 +1,20 @@
-//! Tokens in the words of the admin API.
+//! Tokens, grants and logins in the words of the admin API.
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use async_trait::async_trait;
-use trine_actors::cluster::TokenError;
-use trine_actors::meta::{self, Rotation, Setting, TokenRecord, TokenValue};
+use trine_actors::cluster::{Credentials, TokenError};
+use trine_actors::meta::{
+    self, AccessChange, GrantRecord, LoginChange, LoginRecord, Rotation, Setting, TokenRecord, TokenValue,
+};
 use trine_actors::{Cluster, Refusal};
 use trine_api::admin::access::AccessAdmin;
-use trine_api::backend::NotChanged;
-use trine_api::credentials::{SCOPES, STRICT_BIT, hash_of, new_token};
-use trine_api::request::tenant::check_name;
+use trine_api::admin::access::checks::{check_own_name, checked_claims, scope_bits};
+use trine_api::backend::{Identity, Login, Logins, NotChanged};
+use trine_api::credentials::{RESTRICTED_BIT, STRICT_BIT, hash_of, new_token, scope_names};
 use trine_protocol::admin::{
-    AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret,
+    AdminAccess, AdminGrant, AdminLogin, AdminRefused, AdminToken, AdminTokenValue, GrantClaim, GrantRequest,
+    RotateRequest, TokenRequest, TokenSecret,
 };
 
 use super::super::access::Told;
@@ -22,8 +25,6 @@ use crate::moment::now_ms;
 
 /// Time for which the old value of a rotated token counts by default.
 const OVERLAP_S: u64 = 86_400;
-/// Longest name of a token.
-const NAME_BYTES_MAX: usize = 100;
 
 #[async_trait]
 impl AccessAdmin for ClusterBackend {
@@ -44,66 +45,41 @@ impl AccessAdmin for ClusterBackend {
                 last_used_from: used.and_then(|(_, from)| from.map(|from| from.to_string())),
             }
         };
+        let Credentials { tokens, rights, .. } = self.cluster.credentials();
         let token = |token: &TokenRecord| AdminToken {
             name: token.name.clone(),
-            scopes: SCOPES
-                .iter()
-                .filter(|(_, bit)| token.scopes & bit != 0)
-                .map(|(name, _)| (*name).to_owned())
-                .collect(),
-            tenants: match &token.tenants[..] {
-                // The deletion of the tenant `default` doubles the last entry, so that the token implies no tenant.
-                [first, second] if first == second => vec![first.clone()],
-                all => all.to_vec(),
-            },
+            scopes: scope_names(token.scopes),
+            tenants: shown_tenants(&token.tenants),
+            only: rights.selectors.get(&token.name).cloned().unwrap_or_default(),
             strict: token.scopes & STRICT_BIT != 0,
             expires_unix_ms: (token.ends_ms > 0).then_some(token.ends_ms),
             values: token.values.iter().map(value).collect(),
         };
-        self.cluster.tokens().0.iter().map(token).collect()
+        tokens.iter().map(token).collect()
     }
 
     async fn create_token(&self, request: TokenRequest) -> Result<TokenSecret, NotChanged> {
-        let TokenRequest { name, scopes, tenants, expires_s, strict } = request;
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
-        if name.trim_matches('.').is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_plain) {
-            let reason = format!(
-                "{name:?} is not a name of a token: use up to {NAME_BYTES_MAX} letters, digits, `-`, `_`, `.` and `@`"
-            );
-            return Err(NotChanged::Invalid(reason));
-        }
-        let all = SCOPES.map(|(name, _)| name).join(", ");
-        let mut bits = 0;
-        for scope in &scopes {
-            let known = SCOPES.iter().find(|(name, _)| name == scope);
-            let reason = || format!("{scope:?} is not a scope; the scopes are {all}");
-            bits |= known.ok_or_else(|| NotChanged::Invalid(reason()))?.1;
-        }
-        if bits == 0 {
-            return Err(NotChanged::Invalid(format!("name at least one scope: {all}")));
-        }
-        if tenants.is_empty() && bits != 4 {
-            let reason = "all scopes but admin need tenants: names, patterns such as team-*, or * for all".to_owned();
-            return Err(NotChanged::Invalid(reason));
-        }
-        if bits == 4 && tenants.iter().any(|tenant| tenant != "*") {
-            let reason = "the scope admin holds for the whole cluster: leave out the tenants".to_owned();
-            return Err(NotChanged::Invalid(reason));
-        }
+        let TokenRequest { name, scopes, tenants, expires_s, strict, only } = request;
+        check_own_name("token", &name)?;
+        let mut bits = scope_bits(&scopes, &tenants, &only)?;
         if strict {
             if !scopes.iter().any(|scope| scope == "read") {
                 return Err(NotChanged::Invalid("only queries can be strict: add the scope read".to_owned()));
             }
             bits |= STRICT_BIT;
         }
-        for tenant in &tenants {
-            check_name(tenant).map_err(|error| NotChanged::Invalid(error.to_string()))?;
+        if !only.is_empty() {
+            bits |= RESTRICTED_BIT;
         }
         let (token, made_ms) = (new_token(), unix_ms());
         let ends_ms = expires_s.map_or(0, |seconds| made_ms.saturating_add(seconds.saturating_mul(1000)));
         let value = TokenValue { hash: hash_of(&token), made_ms, ends_ms: 0 };
         let record = TokenRecord { name: name.clone(), scopes: bits, tenants, ends_ms, values: vec![value] };
-        self.cluster.store_token(record).await.map_err(refused)?;
+        let stored = match only.is_empty() {
+            true => self.cluster.store_token(record).await,
+            false => self.cluster.change_access(AccessChange::StoreToken { token: record, only }).await,
+        };
+        stored.map_err(refused)?;
         Ok(TokenSecret { name, token })
     }
 
@@ -118,7 +94,7 @@ impl AccessAdmin for ClusterBackend {
     }
 
     async fn revoke_token(&self, name: &str) -> Result<(), NotChanged> {
-        let (tokens, mode) = self.cluster.tokens();
+        let Credentials { tokens, mode, .. } = self.cluster.credentials();
         let is_known = tokens.iter().any(|token| token.name == name);
         if mode == REQUIRED && is_known && has_admin(&self.cluster, "") && !has_admin(&self.cluster, name) {
             let reason = format!(
@@ -127,6 +103,50 @@ impl AccessAdmin for ClusterBackend {
             return Err(NotChanged::Conflict(reason));
         }
         self.cluster.revoke_token(name).await.map_err(refused)
+    }
+
+    fn grants(&self) -> Vec<AdminGrant> {
+        let grant = |(name, grant): (&String, &GrantRecord)| AdminGrant {
+            name: name.clone(),
+            issuer: grant.issuer.clone(),
+            claims: grant.claims.iter().cloned().map(|(name, value)| GrantClaim { name, value }).collect(),
+            scopes: scope_names(grant.scopes),
+            tenants: shown_tenants(&grant.tenants),
+            only: grant.only.clone(),
+        };
+        self.cluster.credentials().rights.grants.iter().map(grant).collect()
+    }
+
+    async fn set_grant(&self, name: &str, request: GrantRequest) -> Result<(), NotChanged> {
+        let GrantRequest { issuer, claims, scopes, tenants, only } = request;
+        check_own_name("grant", name)?;
+        let scopes = scope_bits(&scopes, &tenants, &only)?;
+        let grant = GrantRecord { issuer, claims: checked_claims(claims)?, scopes, tenants, only };
+        let change = AccessChange::SetGrant { name: name.to_owned(), grant: Some(grant) };
+        self.cluster.change_access(change).await.map_err(refused)
+    }
+
+    async fn remove_grant(&self, name: &str) -> Result<(), NotChanged> {
+        self.cluster.change_access(AccessChange::SetGrant { name: name.to_owned(), grant: None }).await.map_err(refused)
+    }
+
+    fn logins(&self) -> Vec<AdminLogin> {
+        let login = |login: &LoginRecord| AdminLogin {
+            name: login.name.clone(),
+            issuer: login.issuer.clone(),
+            subject: login.subject.clone(),
+            made_unix_ms: login.made_ms,
+            ends_unix_ms: login.ends_ms,
+        };
+        self.cluster.credentials().logins.iter().filter(|login| login.ends_ms > unix_ms()).map(login).collect()
+    }
+
+    async fn revoke_logins(&self, name: &str) -> Result<(), NotChanged> {
+        if !self.cluster.credentials().logins.iter().any(|login| login.is_of(name)) {
+            let reason = format!("nobody of the name {name:?} is signed in; `trine admin logins list` shows who is");
+            return Err(NotChanged::Unknown(reason));
+        }
+        self.change_logins(LoginChange::EndAll { name: name.to_owned() }).await
     }
 
     async fn access(&self) -> AdminAccess {
@@ -148,7 +168,37 @@ impl AccessAdmin for ClusterBackend {
         });
         let mut refused: Vec<AdminRefused> = refused.collect();
         refused.sort_by(|a, b| b.last_unix_ms.cmp(&a.last_unix_ms).then_with(|| a.path.cmp(&b.path)));
-        AdminAccess { mode: Setting::AccessMode.text(self.cluster.tokens().1), refused, silent, weak_points }
+        let mode = Setting::AccessMode.text(self.cluster.credentials().mode);
+        AdminAccess { mode, refused, silent, weak_points, ..AdminAccess::default() }
+    }
+}
+
+#[async_trait]
+impl Logins for ClusterBackend {
+    async fn add_login(&self, Login { hash, identity, ends_ms }: Login) -> Result<u64, NotChanged> {
+        let Identity { issuer, subject, name, claims } = Identity::clone(&identity);
+        let (made_ms, ends_ms) = (unix_ms(), u64::try_from(ends_ms).unwrap_or(0));
+        self.change_logins(LoginChange::Add(LoginRecord { hash, issuer, subject, name, claims, made_ms, ends_ms }))
+            .await?;
+        Ok(self.cluster.credentials().logins.changes())
+    }
+
+    async fn end_login(&self, hash: [u8; 32]) -> Result<(), NotChanged> {
+        self.change_logins(LoginChange::End { hash }).await
+    }
+}
+
+impl ClusterBackend {
+    async fn change_logins(&self, change: LoginChange) -> Result<(), NotChanged> {
+        self.cluster.change_access(AccessChange::Logins(change)).await.map_err(refused)
+    }
+}
+
+/// The deletion of the tenant `default` doubles the last entry, so that it is not implied.
+fn shown_tenants(tenants: &[String]) -> Vec<String> {
+    match tenants {
+        [first, second] if first == second => vec![first.clone()],
+        all => all.to_vec(),
     }
 }
 
@@ -177,9 +227,11 @@ fn refused(error: TokenError) -> NotChanged {
     match error {
         TokenError::Unfinished(_) => NotChanged::Conflict(text),
         TokenError::Meta(meta::Error::Refused(refusal)) => match refusal {
-            Refusal::UnknownToken { .. } => NotChanged::Unknown(text),
+            Refusal::UnknownToken { .. } | Refusal::UnknownGrant { .. } => NotChanged::Unknown(text),
             Refusal::TokenExists { .. }
             | Refusal::TokensFull { .. }
+            | Refusal::SelectorsFull { .. }
+            | Refusal::GrantsFull { .. }
             | Refusal::TokenExpired { .. }
             | Refusal::ManyValues { .. } => NotChanged::Conflict(text),
             Refusal::NameBytes { .. } => NotChanged::Invalid(text),

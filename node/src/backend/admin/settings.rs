@@ -127,7 +127,7 @@ pub(super) fn has_admin(cluster: &Cluster, without: &str) -> bool {
             && token.scopes & SCOPES[2].1 != 0
             && (token.ends_ms == 0 || token.ends_ms > now_ms() as u64)
     };
-    cluster.config().cluster_keys.iter().any(|key| !key.is_empty()) || cluster.tokens().0.iter().any(is_admin)
+    cluster.config().cluster_keys.iter().any(|key| !key.is_empty()) || cluster.credentials().tokens.iter().any(is_admin)
 }
 
 fn text(setting: Setting, value: Option<&SettingValue>) -> (String, String) {

@@ -28,7 +28,7 @@ pub(super) const METRICS: &[Metric<NodeMetrics>] = &[
         &[("token", "")],
         "End of each token that expires, in seconds of Unix time.",
         |node| {
-            let (tokens, _) = node.cluster.tokens();
+            let tokens = node.cluster.credentials().tokens;
             let expiring = tokens.iter().filter(|token| token.ends_ms > 0);
             expiring.map(|token| (vec![token.name.clone()], seconds(token.ends_ms))).collect()
         },

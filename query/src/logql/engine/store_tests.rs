@@ -18,7 +18,7 @@ use crate::logql::fragment::{Ask, StatsAsk, VolumeAsk, encode_request};
 use crate::logql::{Direction, LogInstant, LogQuery, LogValue, index_stats, instant, label_values, query_range};
 use crate::memory::Account;
 use crate::run_fragment;
-use crate::scatter::{Item, QueryContext, Scatter};
+use crate::scatter::{Item, QueryContext, Restrictions, Scatter};
 
 const S: i64 = 1_000_000_000;
 const T0: i64 = 1_700_000_000;
@@ -82,7 +82,12 @@ fn logs() -> RowsView {
 }
 
 fn ctx() -> QueryContext {
-    QueryContext::new(Arc::from("t"), Instant::now() + Duration::from_secs(60), Account::unbounded())
+    QueryContext::new(
+        Arc::from("t"),
+        Restrictions::NONE,
+        Instant::now() + Duration::from_secs(60),
+        Account::unbounded(),
+    )
 }
 
 #[test]

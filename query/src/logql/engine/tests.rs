@@ -26,7 +26,7 @@ use crate::logql::{
     index_volume, instant, label_values, labels, query_range, query_range_within, series,
 };
 use crate::memory::Account;
-use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use crate::scatter::{Item, QueryContext, Restrictions, Scatter, ShardAnswer};
 
 const S: i64 = 1_000_000_000;
 /// Start of the data in seconds.
@@ -78,7 +78,12 @@ impl Scatter for Nodes {
 }
 
 fn ctx() -> QueryContext {
-    QueryContext::new(Arc::from("t"), Instant::now() + Duration::from_secs(60), Account::unbounded())
+    QueryContext::new(
+        Arc::from("t"),
+        Restrictions::NONE,
+        Instant::now() + Duration::from_secs(60),
+        Account::unbounded(),
+    )
 }
 
 /// Two nodes, three shards: api and db streams, one entry each ten seconds for two minutes.

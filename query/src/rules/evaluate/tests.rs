@@ -6,6 +6,7 @@ use trine_store::fair::{Limit, Pool};
 use super::*;
 use crate::memory::QueryMemory;
 use crate::rules::group::{ReadOptions, read_file};
+use crate::scatter::Restrictions;
 
 const RULES: &str = "groups:
 - name: g
@@ -19,7 +20,7 @@ fn surroundings(data: &Arc<Overlay>, state_memory: Account) -> Surroundings {
         ctx: QueryContext {
             strict: true,
             no_cache: true,
-            ..QueryContext::new(Arc::from("t"), Instant::now(), Account::unbounded())
+            ..QueryContext::new(Arc::from("t"), Restrictions::NONE, Instant::now(), Account::unbounded())
         },
         patience: Duration::from_secs(60),
         overlay: Arc::new(Overlay::before(data.clone())),

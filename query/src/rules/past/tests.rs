@@ -11,6 +11,7 @@ use crate::memory::{Account, QueryMemory};
 use crate::rules::Sample;
 use crate::rules::evaluate::{Evaluation, SAME_LABELS};
 use crate::rules::group::{ReadOptions, read_file};
+use crate::scatter::Restrictions;
 
 const MINUTE: i64 = 60_000;
 
@@ -85,7 +86,12 @@ fn stored(seed: u64, minutes: i64) -> Arc<dyn Scatter> {
 fn around() -> Surroundings {
     let ctx = QueryContext {
         strict: true,
-        ..QueryContext::new("t".into(), Instant::now() + Duration::from_secs(60), Account::unbounded())
+        ..QueryContext::new(
+            "t".into(),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(60),
+            Account::unbounded(),
+        )
     };
     Surroundings {
         ctx,

@@ -14,6 +14,7 @@ use super::*;
 use crate::fragment::FragmentLimits;
 use crate::logql::{self, Direction, LogQuery, LogValue};
 use crate::memory::Account;
+use crate::scatter::Restrictions;
 
 const ALL: &str = r#"{app=~".+"}"#;
 /// Streams with the cut-offs of their shards. Each has lines at the times 1 to 12, and the even ones are kept.
@@ -57,7 +58,12 @@ fn ask(query: &str, start_ns: i64, limit: usize, direction: Direction) -> (Vec<i
     let shards = STREAMS.into_iter().flat_map(|own| [shard("t", own, 1), shard("copy", (own.0, i64::MIN), 2)]);
     let nodes = Arc::new(Nodes { shards: shards.collect(), asked: AtomicUsize::new(0) });
     let scatter = Kept::before(nodes.clone(), BTreeMap::from([("t".into(), "copy".into())]));
-    let ctx = QueryContext::new("t".into(), Instant::now() + Duration::from_secs(60), Account::unbounded());
+    let ctx = QueryContext::new(
+        "t".into(),
+        Restrictions::NONE,
+        Instant::now() + Duration::from_secs(60),
+        Account::unbounded(),
+    );
     let query =
         LogQuery { query: query.to_owned(), start_ns, end_ns: 13, step_ms: 1, interval_ns: 0, limit, direction };
     let answer = block_on(logql::query_range(&scatter, &ctx, &query)).unwrap();

@@ -207,6 +207,7 @@ impl Search {
         // Spans before the oldest hit belong to traces that cannot get into the answer.
         let cutoff_ns = self.newest().cutoff().0;
         let mut whole = chunk.rows_in(cutoff_ns, i64::MAX)?;
+        chunk.retain_visible(&mut whole)?;
         let mut split = shard.split_rows(chunk)?;
         split.intersect(&whole);
         whole.subtract(&split);

@@ -103,9 +103,9 @@ pub(super) fn values(ask: &TagValues, shards: Shards<'_>, frames: &mut Frames<'_
     let limit = ask.bounds.limit();
     let range = ask.bounds.range();
     let filter = lenient::filter(&ask.filter)?;
-    // The directories still have the streams of deleted traces.
+    // The directories also have hidden streams, and those of deleted traces.
     let mut tombstones = shards.traces().flat_map(|view| view.tombstones(shards.tenant));
-    let is_filtered = filter.is_some() || tombstones.next().is_some();
+    let is_filtered = filter.is_some() || limits.restriction.is_some() || tombstones.next().is_some();
     let filter = or_all(filter)?.bound(&limits.sets)?;
     let mut metrics = SearchMetrics::default();
     let mut partials = Vec::new();

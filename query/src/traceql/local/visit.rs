@@ -176,6 +176,7 @@ impl<V: Visitor> Visit<V> {
         let in_range = shard.rows_in_range(chunk)?;
         let mut split = shard.split_rows(chunk)?;
         let mut whole = Mask::all(chunk.rows());
+        chunk.retain_visible(&mut whole)?;
         whole.subtract(&split);
         let is_exact = self.selector.apply(chunk, &mut whole)?;
         whole.intersect(&in_range);

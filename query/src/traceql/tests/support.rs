@@ -14,7 +14,7 @@ use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits};
 use crate::memory::Account;
 use crate::run_fragment;
-use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use crate::scatter::{Item, QueryContext, Restrictions, Scatter, ShardAnswer};
 use crate::traceql::model::{SpanRow, SpanStream};
 
 /// Asks shards in memory, `per_node` of them in one fragment.
@@ -74,7 +74,12 @@ impl Scatter for MemCluster {
 pub(crate) fn context() -> QueryContext {
     QueryContext {
         strict: true,
-        ..QueryContext::new(Arc::from("t"), Instant::now() + Duration::from_secs(60), Account::unbounded())
+        ..QueryContext::new(
+            Arc::from("t"),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(60),
+            Account::unbounded(),
+        )
     }
 }
 

@@ -11,7 +11,7 @@ use trine_conformance::logql::script::{Entry, When};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::logql::{self, Direction, LogInstant, LogQuery, LogValue, SeriesLabels};
 use trine_query::memory::Account;
-use trine_query::scatter::{Item, QueryContext, Scatter};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter};
 use trine_query::{Error, fragment_items};
 use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
@@ -124,7 +124,12 @@ impl Engine for StoredEngine {
     }
 
     async fn eval(&self, query: &str, when: When) -> Result<Answer, Refusal> {
-        let ctx = QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded());
+        let ctx = QueryContext::new(
+            Arc::from(TENANT),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(60),
+            Account::unbounded(),
+        );
         let (query, limit, direction) = (query.to_owned(), 100, Direction::Backward);
         let in_ns = |time_ms: i64| (START_MS + time_ms) * NS_PER_MS;
         let answer = match when {

@@ -8,7 +8,7 @@ use trine_conformance::promql::load::Series;
 use trine_query::fragment::Fragment;
 use trine_query::promql::histogram::{Buckets, Histogram, ResetHint};
 use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Value, parse_selector};
-use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter, ShardAnswer};
 use trine_query::{Error, Result};
 use trine_store::model::Labels;
 
@@ -34,7 +34,12 @@ fn three_series() -> Vec<Series> {
 }
 
 fn ctx() -> QueryContext {
-    QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
+    QueryContext::new(
+        Arc::from(TENANT),
+        Restrictions::NONE,
+        Instant::now() + Duration::from_secs(60),
+        Account::unbounded(),
+    )
 }
 
 async fn instant(scatter: &Arc<dyn Scatter>, query: &str, time_ms: i64) -> Result<Answer> {
@@ -62,7 +67,7 @@ async fn what_exists() {
     let both = [parse_selector("b").unwrap(), parse_selector("{job='y'}").unwrap()];
     let values = promql::label_values(&scatter, &ctx, "__name__", &both, 0, end, 0).await.unwrap();
     assert_eq!(values.value, ["a", "b"]);
-    assert!(promql::metric_metadata(&scatter, &ctx, None, 0).await.unwrap().value.is_empty());
+    assert!(promql::metric_metadata(&scatter, &ctx, None).await.unwrap().value.is_empty());
 }
 
 #[tokio::test]

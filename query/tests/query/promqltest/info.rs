@@ -6,7 +6,7 @@ use trine_conformance::promql::load::{Series, series_of};
 use trine_conformance::promql::script::{self, Command};
 use trine_query::memory::Account;
 use trine_query::promql::{self, Answer, InstantQuery, Value};
-use trine_query::scatter::{QueryContext, Scatter};
+use trine_query::scatter::{QueryContext, Restrictions, Scatter};
 
 use super::memory::MemoryScatter;
 use super::stored::{StoreScatter, TENANT};
@@ -43,7 +43,12 @@ async fn ask(scatter: &Arc<dyn Scatter>, query: &str) -> Answer {
 async fn try_ask(scatter: &Arc<dyn Scatter>, query: &str) -> trine_query::Result<Answer> {
     let ctx = QueryContext {
         count_steps: true,
-        ..QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
+        ..QueryContext::new(
+            Arc::from(TENANT),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(60),
+            Account::unbounded(),
+        )
     };
     let query =
         InstantQuery { query: query.to_owned(), time_ms: 240_000, lookback_ms: promql::LOOKBACK_MS_DEFAULT, limit: 0 };

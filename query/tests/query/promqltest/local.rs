@@ -9,7 +9,7 @@ use trine_conformance::promql::script::When;
 use trine_query::memory::Account;
 use trine_query::promql::histogram::Histogram;
 use trine_query::promql::{self, InstantQuery, MatrixSeries, RangeQuery, VectorSample};
-use trine_query::scatter::{QueryContext, Scatter};
+use trine_query::scatter::{QueryContext, Restrictions, Scatter};
 use trine_store::index::compare_labels;
 
 use super::stored;
@@ -46,6 +46,7 @@ impl Engine for LocalEngine {
             strict: true,
             ..QueryContext::new(
                 Arc::from(stored::TENANT),
+                Restrictions::NONE,
                 Instant::now() + Duration::from_secs(60),
                 Account::unbounded(),
             )

@@ -11,7 +11,7 @@ use trine_query::memory::QueryMemory;
 use trine_query::promql::fragment::Request;
 use trine_query::promql::histogram::{Buckets, CUSTOM, Histogram};
 use trine_query::promql::{self, Answer, RangeQuery, SAMPLES_MAX, Value};
-use trine_query::scatter::{Item, QueryContext, Scatter};
+use trine_query::scatter::{Item, QueryContext, Restrictions, Scatter};
 use trine_query::{Error, Result};
 use trine_store::model::Labels;
 
@@ -30,7 +30,8 @@ async fn ask(
     samples_max: u64,
 ) -> Result<Answer> {
     let memory = QueryMemory::new(LARGE, bytes_max).account();
-    let ctx = QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(120), memory);
+    let ctx =
+        QueryContext::new(Arc::from(TENANT), Restrictions::NONE, Instant::now() + Duration::from_secs(120), memory);
     let (query, end_ms) = (query.to_owned(), minutes * MINUTE_MS);
     let query = RangeQuery { query, start_ms: 0, end_ms, step_ms: MINUTE_MS, lookback_ms: MINUTE_MS, limit: 0 };
     promql::range_within(scatter, &ctx, &query, samples_max).await

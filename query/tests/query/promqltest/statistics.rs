@@ -6,7 +6,7 @@ use trine_conformance::promql::load::{Series, series_of};
 use trine_conformance::promql::script::{self, Command};
 use trine_query::memory::Account;
 use trine_query::promql::{self, InstantQuery, RangeQuery, StepCounts};
-use trine_query::scatter::{QueryContext, Scatter};
+use trine_query::scatter::{QueryContext, Restrictions, Scatter};
 
 use super::memory::MemoryScatter;
 use super::stored::{StoreScatter, TENANT};
@@ -91,7 +91,12 @@ async fn counts(scatter: &Arc<dyn Scatter>, query: &str, (start_s, end_s, step_s
     let ctx = QueryContext {
         strict: true,
         count_steps: true,
-        ..QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
+        ..QueryContext::new(
+            Arc::from(TENANT),
+            Restrictions::NONE,
+            Instant::now() + Duration::from_secs(60),
+            Account::unbounded(),
+        )
     };
     let (text, lookback_ms) = (query.to_owned(), promql::LOOKBACK_MS_DEFAULT);
     let answer = if step_s == 0 {

@@ -282,9 +282,18 @@ impl Section {
 
     /// Numbers of the streams that a selector wants.
     fn select(&self, selector: &StreamSelector) -> Result<RoaringBitmap> {
+        match selector {
+            StreamSelector::All => self.matching(&[]),
+            StreamSelector::Matching(matchers) => self.matching(matchers),
+            // Spans have no label index.
+            StreamSelector::Visible(_) if self.block.signal == Signal::Traces => Err(Error::Restricted),
+            StreamSelector::Visible(restriction) => restriction.select(|matchers| self.matching(matchers)),
+        }
+    }
+
+    fn matching(&self, matchers: &[Matcher]) -> Result<RoaringBitmap> {
         let mut selected = RoaringBitmap::new();
         selected.insert_range(0..self.entry().streams_len);
-        let StreamSelector::Matching(matchers) = selector else { return Ok(selected) };
         for matcher in matchers {
             match matcher.matches_empty() {
                 _ if selected.is_empty() => break,

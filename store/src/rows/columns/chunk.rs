@@ -65,7 +65,7 @@ impl<'a> Chunk<'a> {
         Self::with(closed.clone(), self.streams.clone(), self.reading)
     }
 
-    fn table(&self) -> Result<&Arc<StreamTable>> {
+    pub(in crate::rows) fn table(&self) -> Result<&Arc<StreamTable>> {
         match &self.streams {
             Streams::Known(table) => Ok(table),
             Streams::Of(source, table) => once(table, || source.streams_of(&self.closed)),

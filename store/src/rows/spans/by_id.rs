@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::TraceId;
 use super::index::pieces_with;
 use super::join::{Joining, rows_by_trace};
+use super::shown::ShownSpans;
 use super::source::SpanSource;
 use crate::memory::Charge;
 use crate::rows::block::Section;
@@ -80,7 +81,7 @@ impl IdMerge {
 pub(crate) fn lookup(
     stored: (Vec<Section>, impl Iterator<Item = SpanSource>),
     ids: &BTreeSet<TraceId>,
-    expired_ns: i64,
+    shown: &ShownSpans,
     reading: &Arc<Reading>,
 ) -> Result<Vec<TraceRows>> {
     let mut traces: BTreeMap<TraceId, Joining> = ids.iter().map(|id| (*id, Joining::default())).collect();
@@ -97,7 +98,7 @@ pub(crate) fn lookup(
             // A granule may have thousands of resources, and stays open until the end.
             let streams = source.streams(rows.iter().map(|(_, row)| piece.stream_ref(*row)))?;
             let piece = Arc::new(piece.with_streams(streams));
-            for (id, row) in rows {
+            for (id, row) in rows.into_iter().filter(|(_, row)| shown.allows(&piece, *row)) {
                 traces.entry(id).or_default().found.push((rank, piece.clone(), row));
             }
             rank += 1;
@@ -106,7 +107,7 @@ pub(crate) fn lookup(
     })?;
     traces
         .into_iter()
-        .map(|(trace_id, mut trace)| Ok(TraceRows { trace_id, rows: trace.finish(expired_ns)? }))
+        .map(|(trace_id, mut trace)| Ok(TraceRows { trace_id, rows: trace.finish(shown.expired_ns)? }))
         .collect()
 }
 

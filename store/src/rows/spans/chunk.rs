@@ -3,26 +3,32 @@ use std::cell::OnceCell;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::TraceId;
 use super::events::EventColumns;
 use super::splits::Address;
 use super::table::TraceTable;
 use super::tree::{Place, Tree, id_number};
+use crate::index::Restriction;
 use crate::model::{Scope, intrinsic};
 use crate::rows::columns::{Chunk, Mask, once};
 use crate::rows::error::{Result, decoding};
 use crate::rows::granule::{Derived, Granule};
 use crate::rows::piece::ClosedPiece;
 use crate::rows::reading::Form;
+use crate::rows::stream::StreamRef;
 
 /// Spans that are read by column. Tables and trees describe only the spans of this chunk, so they are true only for the
-/// traces that [`super::SpanChunks::split_rows`] does not name.
+/// traces that [`super::SpanChunks::split_rows`] does not name. They leave out the spans that a restriction hides.
 #[derive(Debug)]
 pub struct SpanChunk<'a> {
     chunk: Chunk<'a>,
     pub(super) address: Address,
     table: OnceCell<Arc<TraceTable>>,
     tree: OnceCell<Arc<Tree>>,
+    restriction: Option<&'a Restriction>,
+    visible: OnceCell<Option<Mask>>,
 }
 
 impl<'a> Deref for SpanChunk<'a> {
@@ -34,13 +40,64 @@ impl<'a> Deref for SpanChunk<'a> {
 }
 
 impl<'a> SpanChunk<'a> {
-    pub(super) fn new(chunk: Chunk<'a>, address: Address) -> Self {
-        Self { chunk, address, table: OnceCell::new(), tree: OnceCell::new() }
+    pub(super) fn new(chunk: Chunk<'a>, address: Address, restriction: Option<&'a Restriction>) -> Self {
+        let (table, tree, visible) = Default::default();
+        Self { chunk, address, table, tree, restriction, visible }
+    }
+
+    /// Removes the spans that the reader's restriction hides.
+    pub fn retain_visible(&self, rows: &mut Mask) -> Result<()> {
+        self.visible()?.into_iter().for_each(|visible| rows.intersect(visible));
+        Ok(())
+    }
+
+    /// Returns the visible spans, unless all are visible.
+    pub fn visible(&self) -> Result<Option<&Mask>> {
+        let Some(restriction) = self.restriction else { return Ok(None) };
+        let visible = once(&self.visible, || {
+            let (streams, places) = self.streams()?;
+            let mut rows = Mask::all(self.rows());
+            rows.retain_by_id(places, streams.len() as u32, |at| streams[at as usize].is_shown(restriction));
+            Ok((rows.count() < self.rows()).then_some(rows))
+        })?;
+        Ok(visible.as_ref())
+    }
+
+    /// Whether the restriction hides all spans of a granule. Reads no rows.
+    pub(super) fn is_hidden(&self) -> Result<bool> {
+        let (Some(restriction), ClosedPiece::Granule(granule)) = (self.restriction, &self.closed) else {
+            return Ok(false);
+        };
+        let table = self.table()?;
+        let mut streams = granule.meta.spans.iter().filter_map(|span| table.get(StreamRef(span.stream)));
+        Ok(!streams.any(|stream| stream.is_shown(restriction)))
+    }
+
+    /// Returns the visible spans with a hash that names them in caches, unless all are visible.
+    fn visible_with_hash(&self) -> Result<Option<(&Mask, u64)>> {
+        Ok(self.visible()?.map(|visible| {
+            let mut key = Vec::new();
+            visible.push_key(&mut key);
+            (visible, xxh3_64(&key))
+        }))
     }
 
     /// The traces that have spans in the chunk.
     pub fn traces(&self) -> Result<&TraceTable> {
-        let load = || {
+        Ok(once(&self.table, || {
+            let mut table = self.all_traces()?;
+            self.hold(table.memory_bytes())?;
+            if let Some((visible, hash)) = self.visible_with_hash()? {
+                let load = || Ok((table.of_visible(&self.again(), visible)?, table.memory_bytes()));
+                table = self.reading.cached(self.closed.id(), Form::VisibleTraces(hash), load)?;
+            }
+            Ok(table)
+        })?)
+    }
+
+    /// The traces with their hidden spans, for results that all readers share.
+    pub(super) fn all_traces(&self) -> Result<Arc<TraceTable>> {
+        self.reading.cached(self.closed.id(), Form::Traces, || {
             let table = match self.stored() {
                 None => TraceTable::compute(&self.again())?,
                 Some((granule, derived)) => {
@@ -52,12 +109,7 @@ impl<'a> SpanChunk<'a> {
             };
             let bytes = table.memory_bytes();
             Ok((table, bytes))
-        };
-        Ok(once(&self.table, || {
-            let table = self.reading.cached(self.closed.id(), Form::Traces, load)?;
-            self.hold(table.memory_bytes())?;
-            Ok(table)
-        })?)
+        })
     }
 
     /// The place of each span in its trace.
@@ -75,7 +127,11 @@ impl<'a> SpanChunk<'a> {
         };
         Ok(once(&self.tree, || {
             self.hold(bytes)?;
-            self.reading.cached(self.closed.id(), Form::Tree, load)
+            let Some((visible, hash)) = self.visible_with_hash()? else {
+                return self.reading.cached(self.closed.id(), Form::Tree, load);
+            };
+            let load = || Ok((self.traces()?.tree_of_visible(&self.again(), visible)?, bytes));
+            self.reading.cached(self.closed.id(), Form::VisibleTree(hash), load)
         })?)
     }
 

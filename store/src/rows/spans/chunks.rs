@@ -14,6 +14,7 @@ use super::chunk::SpanChunk;
 use super::index::trace_key;
 use super::join::Joining;
 use super::pieces::{TracePieces, joined_spans_max};
+use super::shown::ShownSpans;
 use super::sieve;
 use super::source::{PIECES_AHEAD, SpanSource};
 use super::splits::{Address, Splits};
@@ -149,7 +150,7 @@ impl SpanChunks {
     /// Whether a span of the chunk may satisfy the scan's conditions, by statistics and filters.
     pub fn may_match(&self, chunk: &SpanChunk<'_>) -> Result<bool> {
         if chunk.may_satisfy(&self.scan.conditions)? {
-            return Ok(true);
+            return Ok(!chunk.is_hidden()?);
         }
         // Sieves need the entries of all granules, so only a query that has read half of them in vain builds them.
         let at = chunk.address.source as usize;
@@ -170,9 +171,10 @@ impl SpanChunks {
         Ok(!self.sifted[source as usize].get_or_init(sift).contains(piece) && self.outside(source)?.is_empty())
     }
 
-    /// Spans of shown traces that start in the range and have not expired.
+    /// Visible spans of shown traces that start in the range and have not expired.
     pub fn rows_in_range(&self, chunk: &SpanChunk<'_>) -> Result<Mask> {
         let mut rows = chunk.rows_in(self.scan.min_ns, self.scan.max_ns)?;
+        chunk.retain_visible(&mut rows)?;
         if (self.scan.share.is_some() || self.scan.hidden_traces.is_some()) && !rows.is_empty() {
             let table = chunk.traces()?;
             let is_shown = |trace: u32| self.is_shown(chunk, &table.traces[trace as usize].id);
@@ -322,7 +324,9 @@ impl SpanChunks {
             let pieces = Vec::from_iter(same.iter().map(|address| address.piece));
             sources.push((self.sources[same[0].source as usize].clone(), pieces));
         }
-        Ok(TracePieces { id, sources, expired_ns: self.scan.expired_ns, reading: self.reading.clone() })
+        let shown =
+            ShownSpans { expired_ns: self.scan.expired_ns, restriction: self.scan.streams.restriction().cloned() };
+        Ok(TracePieces { id, sources, shown, reading: self.reading.clone() })
     }
 
     /// All pieces of a trace in log order. Each part leads to its neighbours, so every part gives the same list.
@@ -353,7 +357,7 @@ impl SpanChunks {
 
     fn open(&self, address: Address) -> Result<SpanChunk<'_>> {
         let chunk = Chunk::of(&self.sources[address.source as usize], address.piece as usize, &self.reading)?;
-        Ok(SpanChunk::new(chunk, address))
+        Ok(SpanChunk::new(chunk, address, self.scan.streams.restriction().map(Arc::as_ref)))
     }
 }
 
@@ -369,7 +373,7 @@ pub struct Joiner<'c> {
 }
 
 impl Joiner<'_> {
-    /// All spans of a trace by start, without repeated and expired ones. Returns `None` if another chunk has asked for
+    /// All spans of a trace by start, without repeated, expired and hidden ones. Returns `None` if another chunk has asked for
     /// the trace before, so a query sees each trace once.
     ///
     /// A large trace fails with [`Exceeded::Query`] before it fills the account, which other threads need too.
@@ -397,8 +401,10 @@ impl Joiner<'_> {
                 Entry::Occupied(open) => open.into_mut(),
                 Entry::Vacant(place) => place.insert(self.chunks.open(address)?),
             };
-            let piece = part.piece()?;
-            self.joining.found.extend(part.traces()?.rows_with_id(id).iter().map(|row| (rank, piece.clone(), *row)));
+            let (piece, visible) = (part.piece()?, part.visible()?);
+            let rows =
+                part.traces()?.rows_with_id(id).iter().filter(|row| visible.is_none_or(|all| all.contains(**row)));
+            self.joining.found.extend(rows.map(|row| (rank, piece.clone(), *row)));
             open_rows += part.rows() as usize;
             if self.joining.found.len() > spans_max || open_rows > open_rows_max {
                 return Err(self.too_large());

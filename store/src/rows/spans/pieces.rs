@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::TraceId;
 use super::by_id::each_source;
+use super::shown::ShownSpans;
 use super::source::{PIECES_AHEAD, SpanSource};
 use crate::memory::Account;
 use crate::rows::block::Section;
@@ -22,30 +23,30 @@ pub struct TracePieces {
     pub id: TraceId,
     /// Each source with the numbers of its pieces, in log order.
     pub(super) sources: Vec<(SpanSource, Vec<u32>)>,
-    pub(super) expired_ns: i64,
+    pub(super) shown: ShownSpans,
     pub(super) reading: Arc<Reading>,
 }
 
 impl TracePieces {
-    /// `shown` has the id, or is empty if the trace is hidden.
+    /// `ids` has the id, or is empty if the trace is hidden.
     pub(crate) fn find(
         stored: (Vec<Section>, impl Iterator<Item = SpanSource>),
         id: TraceId,
-        shown: &BTreeSet<TraceId>,
-        expired_ns: i64,
+        ids: &BTreeSet<TraceId>,
+        shown: ShownSpans,
         reading: Arc<Reading>,
     ) -> Result<Self> {
         let mut sources = Vec::new();
-        if shown.contains(&id) {
-            each_source(stored, shown, &reading, |source, pieces| {
+        if ids.contains(&id) {
+            each_source(stored, ids, &reading, |source, pieces| {
                 sources.push((source, Vec::from_iter(pieces)));
                 Ok(())
             })?;
         }
-        Ok(Self { id, sources, expired_ns, reading })
+        Ok(Self { id, sources, shown, reading })
     }
 
-    /// The unexpired spans of each piece in log order, with repeated ones. Each call gives the same batches.
+    /// The shown spans of each piece in log order, with repeated ones. Each call gives the same batches.
     pub fn batches(&self) -> impl Iterator<Item = Result<RowBatch>> + '_ {
         self.sources
             .iter()
@@ -64,11 +65,13 @@ impl TracePieces {
         let piece = source.piece(pieces[at] as usize)?.open(&source.streams(std::iter::empty())?, &self.reading)?;
         let mut rows: Vec<(u32, u32)> = Vec::new();
         for row in 0..piece.len() as u32 {
-            if piece.trace_id(row)? == self.id && piece.time_ns(row) >= self.expired_ns {
+            if piece.trace_id(row)? == self.id && piece.time_ns(row) >= self.shown.expired_ns {
                 rows.push((0, row));
             }
         }
         let streams = source.streams(rows.iter().map(|(_, row)| piece.stream_ref(*row)))?;
-        Ok(RowBatch { pieces: vec![Arc::new(piece.with_streams(streams))], rows })
+        let piece = piece.with_streams(streams);
+        rows.retain(|(_, row)| self.shown.allows(&piece, *row));
+        Ok(RowBatch { pieces: vec![Arc::new(piece)], rows })
     }
 }

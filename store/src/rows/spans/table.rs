@@ -1,10 +1,10 @@
 //! The traces of one chunk, and their stored form. Byte tables: `docs/formats/rows-block.md`.
 use super::TraceId;
 use super::index::trace_key;
-use super::tree::{Parent, SpanKey, link_parents};
+use super::tree::{Parent, SpanKey, Tree, id_number, link_parents};
 use crate::codec::{self, Reader, put_ivarint, put_uvarint};
 use crate::model::{Scope, intrinsic};
-use crate::rows::columns::Chunk;
+use crate::rows::columns::{Chunk, Mask};
 use crate::rows::error::Result;
 
 /// A trace as far as one chunk knows it.
@@ -22,7 +22,7 @@ pub struct TraceEntry {
 }
 
 /// The traces of a chunk, in the order of their first rows.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TraceTable {
     pub traces: Vec<TraceEntry>,
     /// For each row, the position of its trace in `traces`.
@@ -98,6 +98,42 @@ impl TraceTable {
             link_parents(&keys[trace.first as usize..][..trace.span_count as usize], &mut by_id, &mut parents);
         }
         Ok(parents)
+    }
+
+    /// Takes the times and the root of each trace from its visible spans. All rows stay with their traces.
+    pub(super) fn of_visible(&self, chunk: &Chunk<'_>, visible: &Mask) -> Result<Self> {
+        let durations = chunk.values(Scope::Intrinsic, intrinsic::DURATION_NS)?;
+        let parents = chunk.values(Scope::Intrinsic, intrinsic::PARENT_SPAN_ID)?;
+        let times = chunk.times()?;
+        let mut table = self.clone();
+        for (trace, at) in table.traces.iter_mut().zip(0..) {
+            let rows = || self.rows_of(at).iter().copied().filter(|row| visible.contains(*row));
+            let ends = rows().map(|row| times[row as usize].saturating_add(durations.int(row).max(0)));
+            trace.start_ns = rows().next().map_or(trace.start_ns, |first| times[first as usize]);
+            trace.end_ns = ends.max().unwrap_or(trace.start_ns);
+            trace.root = rows().find(|row| id_number(parents.bytes(*row)) == 0);
+        }
+        Ok(table)
+    }
+
+    /// Builds the trees of the visible spans. Hidden spans have no relatives.
+    ///
+    /// The stored parents would not do, because a visible span may share its id with a hidden parent.
+    pub(super) fn tree_of_visible(&self, chunk: &Chunk<'_>, visible: &Mask) -> Result<Tree> {
+        let keys = span_keys(chunk)?;
+        let (mut rows, hidden): (Vec<u32>, Vec<u32>) = self.rows.iter().partition(|row| visible.contains(**row));
+        let (mut parents, mut lengths) = (Vec::with_capacity(keys.len()), Vec::new());
+        let (mut of_trace, mut by_id) = (Vec::new(), Vec::new());
+        for trace in rows.chunk_by(|a, b| self.trace_of[*a as usize] == self.trace_of[*b as usize]) {
+            of_trace.clear();
+            of_trace.extend(trace.iter().map(|row| keys[*row as usize]));
+            link_parents(&of_trace, &mut by_id, &mut parents);
+            lengths.push(trace.len());
+        }
+        lengths.push(hidden.len());
+        rows.extend(hidden);
+        parents.resize(rows.len(), Parent::Missing);
+        Ok(Tree::new(&rows, &parents, lengths))
     }
 
     fn indexed(mut self) -> Self {

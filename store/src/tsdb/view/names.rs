@@ -4,10 +4,11 @@ use roaring::RoaringBitmap;
 use super::from_block::BlockSource;
 use super::from_head::{Deleted, present};
 use super::presence::Presence;
-use super::{MetricsView, SAMPLES, SeriesSet, TextSet};
+use super::{ALL_KINDS, MetricsView, SAMPLES, SeriesSet, TextSet};
 use crate::index::{Matcher, SeeValue};
 use crate::memory::Account;
 use crate::model::Labels;
+use crate::part::SampleKind;
 use crate::tsdb::Result;
 
 /// The texts that a caller wants of the labels of some series.
@@ -27,7 +28,7 @@ impl MetricsView {
         range: (i64, i64),
         memory: &Account,
     ) -> Result<Vec<Labels>> {
-        with_samples(self.select_kinds(tenant, matchers, range, &SAMPLES, memory)?)
+        with_records(self.select_kinds(tenant, matchers, range, &SAMPLES, memory)?, &SAMPLES)
     }
 
     /// Calls `see` with the same labels in no order. It holds few of them at a time.
@@ -40,7 +41,7 @@ impl MetricsView {
         see: &mut dyn FnMut(&Labels),
     ) -> Result<()> {
         for batch in self.select_in_batches(tenant, matchers, range, memory)? {
-            with_samples(batch?)?.iter().for_each(&mut *see);
+            with_records(batch?, &SAMPLES)?.iter().for_each(&mut *see);
         }
         Ok(())
     }
@@ -81,15 +82,20 @@ impl MetricsView {
         memory: &Account,
         texts: &mut TextSet,
     ) -> Result<()> {
-        if matchers.is_empty() {
+        if matchers.is_empty() && self.restriction.is_none() {
             let mut presence = Presence::new(self.kept(tenant, range), memory);
             self.texts_of_blocks(tenant, wanted, &mut presence, texts)?;
             return self.texts_of_heads(tenant, wanted, &mut presence, texts);
         }
-        self.for_each_labels(tenant, matchers, range, memory, &mut |labels| match wanted {
-            Wanted::Names => labels.iter().for_each(|(name, _)| texts.see(name)),
-            Wanted::ValuesOf(name) => labels.get(name).into_iter().for_each(|value| texts.see(value)),
-        })?;
+        let kinds: &[SampleKind] = if matchers.is_empty() { &ALL_KINDS } else { &SAMPLES };
+        for batch in self.select_in_batches(tenant, matchers, range, memory)? {
+            for labels in with_records(batch?, kinds)? {
+                match wanted {
+                    Wanted::Names => labels.iter().for_each(|(name, _)| texts.see(name)),
+                    Wanted::ValuesOf(name) => labels.get(name).into_iter().for_each(|value| texts.see(value)),
+                }
+            }
+        }
         Ok(texts.check()?)
     }
 
@@ -164,12 +170,12 @@ impl MetricsView {
     }
 }
 
-/// Labels of the selected series that have a sample in the range of the selection.
-fn with_samples(selected: SeriesSet) -> Result<Vec<Labels>> {
+/// Labels of the selected series that have a record of one of `kinds` in the range of the selection.
+fn with_records(selected: SeriesSet, kinds: &[SampleKind]) -> Result<Vec<Labels>> {
     let mut presence = selected.presence();
     let mut found = Vec::with_capacity(selected.len());
     for series in selected {
-        for kind in SAMPLES {
+        for &kind in kinds {
             if series.has_records(kind, &mut presence)? {
                 found.push(series.labels);
                 break;

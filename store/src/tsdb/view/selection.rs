@@ -12,7 +12,7 @@ use crate::index::{Matcher, compare_labels};
 use crate::memory::{Account, Charge};
 use crate::model::{Labels, SLOTS, Slot};
 use crate::part::SampleKind;
-use crate::tsdb::{Block, Result, SelectorKey};
+use crate::tsdb::{Block, Error, Result, SelectorKey};
 
 /// Series of a batch, counted once for each block or head that has them. With usual labels they take 8 MB.
 const BATCH_PARTS: u64 = 16 << 10;
@@ -62,17 +62,29 @@ impl<'a> Selection<'a> {
         let range = view.kept(tenant, range);
         let mut held = memory.open();
         let mut blocks = Vec::new();
-        let selector = LazyCell::new(|| SelectorKey::new(matchers.iter().map(|m| (&*m.name, m.op as u32, &*m.value))));
+        let key = |matchers: &[Matcher]| SelectorKey::new(matchers.iter().map(|m| (&*m.name, m.op as u32, &*m.value)));
+        let selector = LazyCell::new(|| key(matchers));
+        // Each lookup has the matchers of both, so the selections that blocks keep are right for every reader.
+        let restricted = view.restriction.as_ref().map(|restriction| restriction.and(matchers));
         for block in view.blocks.iter().filter(|block| block.concerns(tenant, range)) {
-            let ids = block.select(tenant, matchers, LazyCell::force(&selector).as_ref())?;
+            let ids = match &restricted {
+                None => block.select(tenant, matchers, LazyCell::force(&selector).as_ref())?,
+                Some(restricted) => restricted.select(|both| block.select(tenant, both, key(both).as_ref()))?,
+            };
             if !ids.is_empty() {
                 held.add(ids.serialized_size() as u64)?;
                 blocks.push((block, ids));
             }
         }
-        let heads = view.heads.iter().enumerate().filter(|(_, head)| head.overlaps(range.0, range.1));
-        let heads = heads.map(|(at, head)| (at, head.select(tenant, matchers))).filter(|(_, ids)| !ids.is_empty());
-        Ok(Self { view, tenant, range, blocks, heads: heads.collect(), held })
+        let mut heads = Vec::new();
+        for (at, head) in view.heads.iter().enumerate().filter(|(_, head)| head.overlaps(range.0, range.1)) {
+            let ids = match &restricted {
+                None => head.select(tenant, matchers),
+                Some(restricted) => restricted.select::<Error>(|both| Ok(head.select(tenant, both)))?,
+            };
+            heads.extend((!ids.is_empty()).then_some((at, ids)));
+        }
+        Ok(Self { view, tenant, range, blocks, heads, held })
     }
 
     pub(super) fn batches(&self) -> impl Iterator<Item = Batch> + use<> {

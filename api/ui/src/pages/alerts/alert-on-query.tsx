@@ -1,4 +1,5 @@
 // The button that leads from a query to the form of a new alerting rule.
+import { useRestricted } from '../../api/overview';
 import { go } from '../../core/address';
 import type { Unit } from '../../core/format';
 import { useView } from '../../core/view';
@@ -15,6 +16,7 @@ interface Props {
 
 export function AlertOnQuery({ language, query, unit, isErrorShare }: Props) {
   const { link } = useView();
+  if (useRestricted()) return null;
   const href =
     language === 'traceql'
       ? link('ui/rule', { traceql: query, errors: isErrorShare ? 'share' : '' })

@@ -38,8 +38,8 @@ export function AlertPage() {
             <>
               <DeliveryNotice of={alerting} />
               <RuleCard group={group} rule={rule} onSilence={open} alerting={alertingOf(alerting, group.tenant)} />
-              <Graph group={group} rule={rule} />
-              <History key={JSON.stringify(key)} group={group} rule={rule} />
+              {rule.query && <Graph group={group} rule={rule} />}
+              {rule.query && <History key={JSON.stringify(key)} group={group} rule={rule} />}
               {isFile(group.file) && <p class="dim">{FROM_FILE}</p>}
               <ReadOnlyHint />
             </>

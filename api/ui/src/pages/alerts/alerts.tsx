@@ -1,8 +1,9 @@
 // Alerting rules with their alerts. Those that fire come first.
 import { alertingOf, useAlerting } from '../../api/alerting';
+import { useRestricted } from '../../api/overview';
 import { alertingRules, type GroupRule, type Rule, useRuleGroups } from '../../api/rules';
 import { useParam } from '../../core/view';
-import { Result, Stat, type Tone } from '../../parts/basics';
+import { Empty, Result, Stat, type Tone } from '../../parts/basics';
 import { Choice, Filter, useFilter } from '../../parts/forms';
 import { Paged } from '../../parts/table';
 import { DeliveryNotice, ReadOnlyHint } from './notices';
@@ -19,6 +20,7 @@ export function AlertsPage() {
   const state = useParam('state');
   const alerting = useAlerting();
   const { dialog, open } = useSilenceDialog();
+  const isRestricted = useRestricted();
   const all = alertingRules(loaded.data);
   const shown = all
     .filter(({ group, rule }) => (!state || rule.state === state) && matches(group.name, rule.name))
@@ -31,6 +33,7 @@ export function AlertsPage() {
       </Stat>
     );
   };
+  const none = isRestricted ? <Empty>No alert about your data is firing or pending.</Empty> : <NoRules />;
   const card = (source: GroupRule) => (
     <RuleCard
       key={JSON.stringify(ruleParams(source))}
@@ -48,8 +51,8 @@ export function AlertsPage() {
             <div class="stats">
               {stat('Rules firing', 'bad', (rule) => rule.state === 'firing')}
               {stat('Pending', 'warn', (rule) => rule.state === 'pending')}
-              {stat('Inactive', 'good', (rule) => rule.state === 'inactive')}
-              {stat('With an error', 'bad', (rule) => rule.health === 'err')}
+              {!isRestricted && stat('Inactive', 'good', (rule) => rule.state === 'inactive')}
+              {!isRestricted && stat('With an error', 'bad', (rule) => rule.health === 'err')}
             </div>
             <div class="tools">
               <Filter parameter="search" label="Filter alerts" />
@@ -65,7 +68,7 @@ export function AlertsPage() {
               />
               <ReadOnlyHint />
             </div>
-            {shown.length === 0 ? <NoRules /> : <Paged items={shown}>{card}</Paged>}
+            {shown.length === 0 ? none : <Paged items={shown}>{card}</Paged>}
           </>
         )}
       </Result>

@@ -28,7 +28,9 @@ export function RuleCard({
   const [shown, setShown] = useState(ALERTS_FIRST);
   const maySilence = !useReadOnlyReason() && Boolean(alerting?.alertmanagers);
   const alerts = rule.alerts ?? [];
-  const about = `${group.tenant} · ${group.name}${rule.duration ? ` · for ${seconds(rule.duration)}` : ''}`;
+  const about = [group.tenant, group.name, rule.duration && `for ${seconds(rule.duration)}`]
+    .filter(Boolean)
+    .join(' · ');
   return (
     <Card
       label={`Alert ${rule.name}`}
@@ -42,7 +44,7 @@ export function RuleCard({
           <span class="dim">
             <Text value={about} />
           </span>
-          {path !== 'ui/alert' && (
+          {path !== 'ui/alert' && rule.query && (
             <a class="button" href={link('ui/alert', ruleParams({ group, rule }))}>
               Graph and history
             </a>
@@ -50,11 +52,11 @@ export function RuleCard({
           {path === 'ui/alert' && alerts.length === 0 && (
             <ExplainLink subject={{ alert: rule.name, tenant: group.tenant, ...range }} />
           )}
-          <EditLink group={group} rule={rule} />
+          {rule.query && <EditLink group={group} rule={rule} />}
         </div>
       }
     >
-      <Expression group={group} rule={rule} />
+      {rule.query && <Expression group={group} rule={rule} />}
       {alerts.length > 0 && (
         <ul class="alert-list">
           {alerts.slice(0, shown).map((alert) => (

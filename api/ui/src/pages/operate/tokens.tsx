@@ -1,14 +1,16 @@
-// Tokens, and the requests that were refused for lack of one.
+// Tokens, grants, and the requests that were refused for lack of them.
 import { useState } from 'preact/hooks';
 import { type Access, type Token, useAdmin } from '../../api/admin';
 import { count } from '../../core/format';
 import { send } from '../../core/http';
-import { useAction } from '../../core/load';
+import { type Loaded, useAction } from '../../core/load';
 import { reload } from '../../core/view';
 import { Ago, Badge, Card, Copyable, Notice, Notices, Result, Text } from '../../parts/basics';
 import { Confirm, Field, onFields } from '../../parts/forms';
 import { Table } from '../../parts/table';
 import { ClusterNotice } from './cluster';
+import { Grants } from './grants';
+import { RightsFields, rightsOf, TenantsCell } from './rights';
 
 interface Secret {
   name: string;
@@ -26,6 +28,7 @@ const MODES: Record<string, string> = {
 
 export function TokensPage() {
   const tokens = useAdmin<Token[]>('tokens', EVERY_MS);
+  const access = useAdmin<Access>('access', EVERY_MS);
   const [secret, setSecret] = useState<Secret>();
   const action = useAction();
   const pathOf = ({ name }: Token) => `${PATH}/${encodeURIComponent(name)}`;
@@ -82,15 +85,7 @@ export function TokensPage() {
                     </span>
                   ),
                 },
-                {
-                  name: 'Tenants',
-                  look: 'wide',
-                  cell: (token) => (
-                    <code>
-                      <Text value={token.tenants.join(', ')} />
-                    </code>
-                  ),
-                },
+                { name: 'Tenants', look: 'wide', cell: (token) => <TenantsCell {...token} /> },
                 {
                   name: 'Last use',
                   look: 'number minor',
@@ -106,21 +101,17 @@ export function TokensPage() {
         </Result>
       </Card>
       <NewToken busy={action.busy} onCreate={(request) => make(PATH, request)} />
-      <AccessCard />
+      <Grants issuers={access.data?.issuers ?? []} />
+      <AccessCard loaded={access} />
     </>
   );
 }
 
 function NewToken({ busy, onCreate }: { busy: boolean; onCreate(request: object): void }) {
   const create = onFields((field) => {
-    const list = (name: string) =>
-      field(name)
-        .split(/[\s,]+/)
-        .filter((item) => item);
     onCreate({
+      ...rightsOf(field),
       name: field('name'),
-      scopes: list('scope'),
-      tenants: list('tenants'),
       expires_s: Number(field('days')) * DAY_S || undefined,
       strict: field('strict') ? true : undefined,
     });
@@ -131,18 +122,10 @@ function NewToken({ busy, onCreate }: { busy: boolean; onCreate(request: object)
         <Field label="Name">
           <input name="name" required placeholder="grafana" />
         </Field>
-        <Field label="Tenants">
-          <input name="tenants" placeholder="team-a, shop-*" />
-        </Field>
         <Field label="Days until it expires">
           <input name="days" type="number" min="1" placeholder="never" />
         </Field>
-        {['read', 'ingest', 'rules', 'write', 'delete', 'admin'].map((scope) => (
-          <label key={scope} class="check">
-            <input type="checkbox" name="scope" value={scope} />
-            {scope}
-          </label>
-        ))}
+        <RightsFields />
         <label class="check">
           <input type="checkbox" name="strict" />
           no partial answers
@@ -155,8 +138,7 @@ function NewToken({ busy, onCreate }: { busy: boolean; onCreate(request: object)
   );
 }
 
-function AccessCard() {
-  const loaded = useAdmin<Access>('access', EVERY_MS);
+function AccessCard({ loaded }: { loaded: Loaded<Access> }) {
   const mode = loaded.data?.mode;
   return (
     <Card

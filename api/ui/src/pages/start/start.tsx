@@ -21,7 +21,7 @@ export function StartPage() {
 function Start({ overview }: { overview: Overview }) {
   const { tenant, params } = useView();
   const chosen = overview.tenants.filter(({ name }) => tenant.split('|').includes(name));
-  const has = (kind: 'samples' | 'lines' | 'spans') => chosen.some((facts) => facts[kind] > 0);
+  const has = (kind: 'samples' | 'lines' | 'spans') => chosen.some((facts) => facts.restricted || facts[kind] > 0);
   const isOwn = tenant === overview.own_tenant;
   const hasData = !isOwn && (has('samples') || has('lines') || has('spans'));
   const showsSending = !hasData || params.has('send');

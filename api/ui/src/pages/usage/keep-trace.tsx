@@ -1,5 +1,6 @@
 // The button that keeps one trace beyond the retention.
 import { useState } from 'preact/hooks';
+import { useRestricted } from '../../api/overview';
 import { KEEP_TRACES, type KeptTrace } from '../../api/usage';
 import { counted } from '../../core/format';
 import { send } from '../../core/http';
@@ -19,6 +20,7 @@ interface Props {
 
 export function KeepButton(props: Props) {
   const [isOpen, setOpen] = useState(false);
+  if (useRestricted()) return null;
   return (
     <>
       <button type="button" title="Keep this trace beyond the retention" onClick={() => setOpen(true)}>

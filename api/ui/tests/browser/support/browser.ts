@@ -45,13 +45,15 @@ export async function closeBrowser(): Promise<void> {
 interface Options extends BrowserContextOptions {
   /** Failed requests that the test brings about. Chromium itself logs each of them in the console. */
   failures?: RegExp;
+  /** Address of a provider at which the test signs in. */
+  provider?: string;
 }
 
 /** Runs a test in a window of its own, in which `page.goto` takes paths below `base`. */
 export async function visit(
   base: string,
   test: (page: Page) => Promise<void>,
-  { failures, ...options }: Options = {},
+  { failures, provider, ...options }: Options = {},
 ): Promise<void> {
   const permissions = ['clipboard-read', 'clipboard-write'];
   const context = await (await launched()).newContext({ baseURL: `${base}/`, viewport: WIDE, permissions, ...options });
@@ -59,13 +61,8 @@ export async function visit(
   const faults: string[] = [];
   faultsOfVisits.set(context, faults);
   const checkHost = (url: string) => {
-    if (
-      !url
-        .replace(/^blob:/, '')
-        .replace(/^ws/, 'http')
-        .startsWith(`${base}/`)
-    )
-      faults.push(`request to ${url}`);
+    const plain = url.replace(/^blob:/, '').replace(/^ws/, 'http');
+    if (![base, provider ?? base].some((known) => plain.startsWith(`${known}/`))) faults.push(`request to ${url}`);
   };
   context.on('request', (request) => checkHost(request.url()));
   context.on('page', (opened) => opened.on('websocket', (socket) => checkHost(socket.url())));

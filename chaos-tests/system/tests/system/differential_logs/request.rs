@@ -10,8 +10,8 @@ use super::summaries;
 /// One request, with the facts that the comparison of its answers needs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Request {
-    path: String,
-    parameters: Vec<(String, String)>,
+    pub(crate) path: String,
+    pub(crate) parameters: Vec<(String, String)>,
     categorized: bool,
     pub(crate) limit: usize,
     pub(crate) forward: bool,

@@ -7,6 +7,7 @@ mod node_jobs;
 mod operator;
 mod pod_logs;
 mod promtail_chart;
+mod service_accounts;
 
 use serde_json::{Value, json};
 use trine_agent::line::Labels;

@@ -111,15 +111,16 @@ impl Measure {
     }
 
     /// Everything that the tally of some rows depends on.
-    fn question(&self, chunk: &SpanChunk<'_>, rows: &Mask) -> Vec<u8> {
+    fn question(&self, chunk: &SpanChunk<'_>, rows: &Mask) -> Result<Vec<u8>> {
         let Grid { start_ns, step_ns, .. } = self.grid;
         let (first_ns, last_ns) = chunk.time_range();
         let has_no_edge = self.grid.bucket(first_ns).is_some_and(|first| Some(first) == self.grid.bucket(last_ns));
         let edges = if has_no_edge { [0, 0] } else { [step_ns, start_ns.rem_euclid(step_ns)] };
         let mut question = self.name.as_bytes().to_vec();
         question.extend(edges.map(i64::to_le_bytes).as_flattened());
-        rows.push_key(&mut question);
-        question
+        // Roots, durations and trees depend on the visible spans, too.
+        [rows].into_iter().chain(chunk.visible()?).for_each(|rows| rows.push_key(&mut question));
+        Ok(question)
     }
 
     /// Counts rows by their columns; `None` if a field has no column.
@@ -228,7 +229,7 @@ impl Visitor for Measure {
     }
 
     fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, counts: &mut Counts) -> Result<()> {
-        let question = self.question(chunk, rows);
+        let question = self.question(chunk, rows)?;
         let tally = match chunk.kept_answer::<Tally>(&question).filter(|_| !self.no_cache) {
             Some(kept) => kept,
             None => {

@@ -111,8 +111,8 @@ impl SpanChunks {
     /// Sorted keys of the traces that have no root in a piece.
     fn rootless_in(&self, address: Address) -> Result<Arc<Vec<u64>>> {
         self.reading.cached(self.outline(address).id, Form::Rootless, || {
-            let chunk = self.open(address)?;
-            let rootless = chunk.traces()?.traces.iter().filter(|trace| trace.root.is_none());
+            let table = self.open(address)?.all_traces()?;
+            let rootless = table.traces.iter().filter(|trace| trace.root.is_none());
             let mut keys: Vec<u64> = rootless.map(|trace| trace_key(&trace.id)).collect();
             keys.sort_unstable();
             let bytes = keys.capacity() * size_of::<u64>();
