@@ -72,7 +72,7 @@ def compare(node: Process, name: str, *forms: Callable[[], object]) -> None:
     print(f"{first:9.2f} ms {second:9.2f} ms {second / first:5.2f}  {name}", flush=True)
 
 
-def compare_queries(node: Process, client: http.client.HTTPConnection, end_s: int) -> None:
+def compare_queries(node: Process, client: http.client.HTTPConnection, end_s: int, is_old: bool) -> None:
     for signal, path, parameter, query in QUERIES:
         selector, matcher = VISIBLE[signal]
 
@@ -81,7 +81,8 @@ def compare_queries(node: Process, client: http.client.HTTPConnection, end_s: in
             return lambda: ask(client, "GET", f"{path}?{urllib.parse.urlencode(parameters)}", headers)
 
         policy = {"X-Prom-Label-Policy": f"default:{urllib.parse.quote(selector)}"}
-        handwritten, restricted = form(query.replace("@", matcher), {}), form(query.replace("@", ""), policy)
+        handwritten = form(query.replace("@", matcher), {})
+        restricted = handwritten if is_old else form(query.replace("@", ""), policy)
         if not 0.5 < len(restricted()) / len(handwritten()) < 2:
             raise Failed(f"the two forms of {query} have answers of different sizes")
         compare(node, f"{path} {query.replace('@', '')}", handwritten, restricted)
@@ -136,12 +137,12 @@ def compare_writes(node: Process, client: http.client.HTTPConnection, jwt: str) 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, epilog=EXAMPLE)
     parser.add_argument("--node", required=True, help="the binary of Trine")
-    parser.add_argument("--only-queries", action="store_true", help="leave out the writes, for a binary that knows no issuers")
+    parser.add_argument("--old", action="store_true", help="run the handwritten queries twice, for a release before 0.4.0")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         issuer, jwt = start_issuer(pathlib.Path(folder))
         trust = [f"--set=access.issuers.id.url={issuer}", '--set=access.issuers.id.audiences=["trine"]']
-        with start_node(options.node, pathlib.Path(folder), *([] if options.only_queries else trust)) as (node, url):
+        with start_node(options.node, pathlib.Path(folder), *([] if options.old else trust)) as (node, url):
             end_s = int(time.time()) // 60 * 60 - 300
             for signal, load in LOADS.items():
                 command = [options.node, "bench", signal, f"--url={url}", "--queries=0", f"--end-ms={end_s * 1000}", *load]
@@ -151,8 +152,8 @@ def main() -> None:
             node.wait_idle()
             client.close()
             print(" handwritten   restricted ratio")
-            compare_queries(node, client, end_s)
-            if not options.only_queries:
+            compare_queries(node, client, end_s, options.old)
+            if not options.old:
                 compare_writes(node, client, jwt)
 
 

@@ -1,7 +1,7 @@
 //! People who have signed in with their company's account. From level 4 on.
 //!
 //! The metadata has the hash of each login's value, and none of the provider's tokens.
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +77,12 @@ impl Logins {
         match change {
             LoginChange::Add(login) => self.add(login),
             LoginChange::End { hash } => self.records.retain(|login| login.hash != hash),
-            LoginChange::EndAll { name } => self.records.retain(|login| !login.is_of(&name)),
+            LoginChange::EndAll { name } => {
+                // A person may have had another name at an earlier sign-in.
+                let person = |login: &LoginRecord| (login.issuer.clone(), login.subject.clone());
+                let people = BTreeSet::from_iter(self.records.iter().filter(|login| login.is_of(&name)).map(person));
+                self.records.retain(|login| !people.contains(&person(login)));
+            }
         }
         self.changes += 1;
         Reply::Changes(self.changes)

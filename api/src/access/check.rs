@@ -90,9 +90,8 @@ pub(super) fn admit_restricted(
         return refuse("a request with the header X-Prom-Label-Policy");
     }
     let Some(holder) = holder else { return Ok(()) };
-    let needs_read =
-        |tenant: &str| rule == Rule::Read || (rule == Rule::ReadRules && !holder.allows(&["rules"], tenant));
-    if tenants.iter().any(|tenant| needs_read(tenant) && holder.selectors(tenant).is_some()) {
+    // Another grant may give the scope. But a rule reads the whole tenant, and a deletion would count only visible data.
+    if !is_about_all && tenants.iter().any(|tenant| holder.selectors(tenant).is_some()) {
         return refuse(&holder.described());
     }
     Ok(())

@@ -9,6 +9,7 @@ use trine_protocol::whoami::SignInOptions;
 
 use super::cookie::{self, TOKEN};
 use super::identify::identify;
+use super::origin::{has_other_origin, refuse_origin};
 use super::page::{escaped, page, see_other};
 use super::trail::recorded;
 use crate::credentials::AuditRecord;
@@ -65,6 +66,10 @@ async fn sign_in(State(api): State<Api>, request: Request) -> Response {
 /// Ends the login of the request, and lets a browser forget its token.
 async fn sign_out(State(api): State<Api>, parts: Parts) -> Response {
     let ended = match identify(&api, &parts.headers, None).await.map(|holder| (holder.login, holder)) {
+        Ok((Some(_), _)) if has_other_origin(&parts.headers, &parts.uri) => {
+            let reason = "a page of another site may not end a login";
+            return refuse_origin(&parts.headers, &parts.uri, reason).respond(Family::Admin);
+        }
         Ok((Some(hash), holder)) => {
             let ended = api.logins().end_login(hash).await.map_err(ApiError::from);
             let status = ended.as_ref().map_or_else(|error| error.status(Family::Admin), |()| StatusCode::NO_CONTENT);

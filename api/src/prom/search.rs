@@ -117,7 +117,7 @@ async fn families(
         [hit] => Some(found.names.value[hit.at].as_str()),
         _ => None,
     };
-    let families = promql::metric_metadata(&call.scatter(), ctx, only).await?;
+    let families = super::series::families(call, ctx, only).await?;
     found.names.completeness.add_all(families.completeness.clone());
     Ok(Some(families))
 }

@@ -1,5 +1,6 @@
 //! `labels`, `label/<name>/values`, `series`, `metadata`.
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use trine_query::fragment::Language;
 use trine_query::promql::{self, Metadata};
@@ -8,9 +9,10 @@ use trine_store::index::Matcher;
 
 use super::query::{limit_param, time_param};
 use super::render::{close, metadata_warnings, open, push_labels};
+use crate::credentials::restrictions_of;
 use crate::decode::time::{TIME_MS_MAX, TIME_MS_MIN, bad_parameter};
 use crate::error::ApiError;
-use crate::request::call::{Call, Outcome};
+use crate::request::call::{Call, Outcome, scatter_of};
 use crate::request::params::Params;
 use crate::text::json::{push_json_list, push_json_str};
 
@@ -114,6 +116,33 @@ fn count_param(params: &Params, name: &str) -> Result<Option<usize>, ApiError> {
     Ok(usize::try_from(n).ok())
 }
 
+/// Returns the metadata of one family or of all. A series of one tenant must not reveal a hidden family of another.
+pub(super) async fn families(
+    call: &Call,
+    ctx: &QueryContext,
+    metric: Option<&str>,
+) -> Result<Metadata<Vec<promql::FamilyMetadata>>, ApiError> {
+    let Some((first, others)) = call.tenant.split_once('|').filter(|_| !ctx.restrictions.is_none()) else {
+        return Ok(promql::metric_metadata(&call.scatter(), ctx, metric).await?);
+    };
+    let of_tenant = async |tenant: &str| {
+        let (tenant, restrictions) = (Arc::from(tenant), restrictions_of(&call.extensions, tenant));
+        let ctx = QueryContext { tenant, restrictions, ..ctx.clone() };
+        promql::metric_metadata(&scatter_of(&call.api, &ctx.tenant), &ctx, metric).await
+    };
+    let mut all = of_tenant(first).await?;
+    for tenant in others.split('|') {
+        let mut more = of_tenant(tenant).await?;
+        all.value.append(&mut more.value);
+        if all.completeness.whole() == all.completeness.shards.len() {
+            all.completeness = more.completeness;
+        }
+    }
+    all.value.sort();
+    all.value.dedup();
+    Ok(all)
+}
+
 /// A metric type by its number in remote write.
 pub(super) fn type_name(metric_type: u8) -> &'static str {
     const TYPES: [&str; 8] =
@@ -127,7 +156,7 @@ pub(super) async fn metadata(call: Call) -> Outcome {
     let per_metric = count_param(&call.params, "limit_per_metric")?.filter(|n| *n > 0).unwrap_or(usize::MAX);
     let metric = call.params.get("metric");
     let ctx = call.context(None);
-    let answer = promql::metric_metadata(&call.scatter(), &ctx, metric).await?;
+    let answer = families(&call, &ctx, metric).await?;
     let mut writer = open(&ctx.memory);
     writer.text().push('{');
     for (i, family) in answer.value.chunk_by(|a, b| a.family == b.family).take(limit.unwrap_or(usize::MAX)).enumerate()

@@ -29,11 +29,12 @@ fn table() -> AccessTable {
     table.holders.insert(hash_of("shop"), Holder::new("shop", shop.right.clone(), i64::MAX));
     table.grants = table.grants.iter().cloned().chain([shop]).collect();
     let login = |group: &str, ends_ms| {
-        let (issuer, claims) = ("company".to_owned(), vec![("groups".to_owned(), group.replace("ended", "read"))]);
+        let claims = group.split('+').map(|group| ("groups".to_owned(), group.replace("ended", "read"))).collect();
+        let issuer = "company".to_owned();
         let identity = Arc::new(Identity { issuer, subject: "u1".to_owned(), name: "user".to_owned(), claims });
         (hash_of(group), Login { hash: hash_of(group), identity, ends_ms })
     };
-    let logins = ["read", "shop", "admin", "delete"].map(|group| login(group, i64::MAX));
+    let logins = ["read", "shop", "admin", "delete", "shop+delete"].map(|group| login(group, i64::MAX));
     AccessTable { logins: Arc::new(logins.into_iter().chain([login("ended", 1)]).collect()), login_changes: 1, ..table }
 }
 
@@ -50,6 +51,7 @@ async fn each_route_gives_each_kind_of_caller_its_rights() {
     client.api.set_access(table());
     let jwt = |group: &str| key.jwt(json!({"groups": [group]}));
     let [reader, shop, agent, ruler] = ["read", "shop", "ingest", "rules"].map(jwt);
+    let mixed = key.jwt(json!({"groups": ["shop", "write"]}));
     let too_strong = key.jwt(json!({"groups": ["admin", "delete", "ingest"]}));
     for path in paths().iter().filter(|path| !path.ends_with("/live")) {
         for method in [Method::GET, Method::POST, Method::DELETE, Method::PUT] {
@@ -59,6 +61,7 @@ async fn each_route_gives_each_kind_of_caller_its_rights() {
             }
             let reads = matches!(rule, Rule::Read | Rule::ReadRules);
             let reads_some = reads && matches!(restricts_of(path), Restricts::Filtered | Restricts::Allowed);
+            let changes_views = rule == Rule::Rules && restricts_of(path) == Restricts::Allowed;
             let writes = matches!(rule, Rule::Write | Rule::Export);
             for (name, headers, is_right) in [
                 ("restricted token", vec![bearer("shop")], reads_some),
@@ -68,6 +71,8 @@ async fn each_route_gives_each_kind_of_caller_its_rights() {
                 ("JWT", vec![bearer(&reader)], reads),
                 ("restricted JWT", vec![bearer(&shop)], reads_some),
                 ("restricted ID token", vec![bearer("proxy"), ("x-id-token", shop.clone())], reads_some),
+                ("restricted JWT that also writes", vec![bearer(&mixed)], reads_some || writes || changes_views),
+                ("restricted login that also deletes", vec![cookie("shop+delete")], reads_some),
                 ("agent's JWT", vec![bearer(&agent)], writes),
                 ("ruler's JWT", vec![bearer(&ruler)], matches!(rule, Rule::Rules | Rule::ReadRules)),
                 ("admin's JWT", vec![bearer(&too_strong)], writes),
@@ -120,4 +125,14 @@ async fn a_node_that_lacks_a_new_login_waits_for_it_and_then_asks_to_retry() {
     assert_eq!(ask().await, 503);
     let (status, ()) = tokio::join!(biased; ask(), async { client.api.set_access(table()) });
     assert_eq!(status, 200);
+}
+
+#[tokio::test]
+async fn a_page_of_another_site_cannot_end_a_login() {
+    let (client, _) = trusting(&Key::new("k"));
+    client.api.set_access(table());
+    for (origin, status) in [("https://other.example.org", 403), ("https://trine.example.org", 204)] {
+        let headers = [cookie("read"), ("host", "trine.example.org".to_owned()), ("origin", origin.to_owned())];
+        assert_eq!(asked_with(&client.router, &Method::POST, "/logout", &headers).await, status);
+    }
 }

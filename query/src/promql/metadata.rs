@@ -87,10 +87,21 @@ pub async fn label_values(
     texts(scatter, ctx, lookup(LookupKind::LabelValues, Some(name), sets, start_ms, end_ms, limit), limit).await
 }
 
-/// Endings of the names of a family's series.
-const SUFFIXES: [&str; 9] = ["", "_total", "_bucket", "_sum", "_count", "_created", "_info", "_gsum", "_gcount"];
+/// Returns the names that the series of a family may have.
+fn series_names(FamilyMetadata { family, metric_type, .. }: &FamilyMetadata) -> impl Iterator<Item = String> {
+    // The types are counter, histogram, gauge histogram, summary and info.
+    let suffixes: &[&str] = match metric_type {
+        1 => &["", "_total"],
+        3 | 4 => &["", "_bucket", "_sum", "_count", "_gsum", "_gcount"],
+        5 => &["", "_sum", "_count"],
+        6 => &["", "_info"],
+        _ => &[""],
+    };
+    suffixes.iter().map(move |suffix| format!("{family}{suffix}"))
+}
 
-/// Metadata of one metric family or of all, by family. A restricted reader gets the families of its series.
+/// Metadata of one metric family or of all, by family. A restricted reader gets the families of its series, so it must
+/// ask for one tenant at a time.
 pub async fn metric_metadata(
     scatter: &Arc<dyn Scatter>,
     ctx: &QueryContext,
@@ -108,11 +119,10 @@ pub async fn metric_metadata(
     .await?;
     // The shards cannot decide this, because a family and its series lie in different ones.
     if !ctx.restrictions.is_none() && !found.is_empty() {
-        let names_of = |family: &str| SUFFIXES.map(|suffix| format!("{family}{suffix}"));
-        let of_family = |family| vec![Matcher::any_of(METRIC_NAME, names_of(family).iter().map(String::as_str))];
-        let sets = Vec::from_iter(metric.map(of_family));
+        let names = Vec::from_iter(found.iter().filter(|_| metric.is_some()).flat_map(series_names));
+        let sets = Vec::from_iter(metric.map(|_| vec![Matcher::any_of(METRIC_NAME, names.iter().map(String::as_str))]));
         let visible = label_values(scatter, ctx, METRIC_NAME, &sets, i64::MIN, i64::MAX, 0).await?;
-        found.retain(|one| names_of(&one.family).iter().any(|name| visible.value.binary_search(name).is_ok()));
+        found.retain(|one| series_names(one).any(|name| visible.value.binary_search(&name).is_ok()));
         if completeness.whole() == completeness.shards.len() {
             completeness = visible.completeness;
         }

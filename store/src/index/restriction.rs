@@ -35,22 +35,19 @@ impl Restriction {
         self.0.iter().all(|list| list.iter().any(&matches))
     }
 
-    /// Hides also the data that fails some matchers.
-    pub(crate) fn and(&self, matchers: &[Matcher]) -> Self {
-        let with_matchers = |selector: &Selector| [matchers, selector].concat();
-        Self(self.0.iter().map(|list| list.iter().map(with_matchers).collect()).collect())
-    }
-
-    /// Returns the visible ids of an index. `select` looks one selector up.
+    /// Returns the visible ids of an index that satisfy some matchers. `select` looks these up with one selector.
     pub(crate) fn select<E>(
         &self,
+        matchers: &[Matcher],
         mut select: impl FnMut(&[Matcher]) -> Result<RoaringBitmap, E>,
     ) -> Result<RoaringBitmap, E> {
         let mut visible: Option<RoaringBitmap> = None;
+        let mut both = matchers.to_vec();
         for list in &self.0 {
             let mut ids = RoaringBitmap::new();
             for selector in list {
-                ids |= select(selector)?;
+                both.splice(matchers.len().., selector.iter().cloned());
+                ids |= select(&both)?;
             }
             visible = Some(visible.map_or_else(|| ids.clone(), |so_far| so_far & &ids));
         }
@@ -131,10 +128,12 @@ mod tests {
             assert_eq!(restriction.shows(labels.as_bytes()), is_shown, "{pairs:?}");
             index.insert(id, labels.as_bytes());
         }
-        let selected = |restriction: &Restriction| Vec::from_iter(restriction.select(|m| select(&index, m)).unwrap());
-        assert_eq!(selected(&restriction), [0, 1]);
-        assert_eq!(selected(&restriction.and(&[Matcher::equal("k8s_team", "b")])), [1]);
-        assert!(selected(&Restriction::new(vec![Vec::new()]).unwrap()).is_empty());
+        let selected = |restriction: &Restriction, matchers: &[Matcher]| {
+            Vec::from_iter(restriction.select(matchers, |both| select(&index, both)).unwrap())
+        };
+        assert_eq!(selected(&restriction, &[]), [0, 1]);
+        assert_eq!(selected(&restriction, &[Matcher::equal("k8s_team", "b")]), [1]);
+        assert!(selected(&Restriction::new(vec![Vec::new()]).unwrap(), &[]).is_empty());
     }
 
     #[test]

@@ -16,21 +16,21 @@ pub enum StreamSelector {
     All,
     /// Log streams whose labels satisfy every matcher.
     Matching(Vec<Matcher>),
-    /// The streams that a restricted reader sees. A [`super::RowsView`] sets it.
-    Visible(Arc<Restriction>),
+    /// The streams that a restricted reader sees, and that satisfy every matcher. A [`super::RowsView`] sets it.
+    Visible(Arc<Restriction>, Vec<Matcher>),
 }
 
 impl StreamSelector {
     pub(super) fn within(&self, restriction: Option<&Arc<Restriction>>) -> Self {
         match (self, restriction) {
-            (Self::All, Some(restriction)) => Self::Visible(restriction.clone()),
-            (Self::Matching(matchers), Some(restriction)) => Self::Visible(Arc::new(restriction.and(matchers))),
+            (Self::All, Some(restriction)) => Self::Visible(restriction.clone(), Vec::new()),
+            (Self::Matching(matchers), Some(restriction)) => Self::Visible(restriction.clone(), matchers.clone()),
             _ => self.clone(),
         }
     }
 
     pub(super) fn restriction(&self) -> Option<&Arc<Restriction>> {
-        if let Self::Visible(restriction) = self { Some(restriction) } else { None }
+        if let Self::Visible(restriction, _) = self { Some(restriction) } else { None }
     }
 }
 

@@ -55,11 +55,17 @@ impl Segment {
             (_, StreamSelector::Matching(matchers)) => {
                 self.select_where(tenant, &|s| matches_labels(s.label_bytes(), matchers), out);
             }
-            (Some(index), StreamSelector::Visible(restriction)) => {
-                let visible = |index| restriction.select(|matchers| select(index, matchers));
+            (Some(index), StreamSelector::Visible(restriction, matchers)) => {
+                let visible = |index| restriction.select(matchers, |both| select(index, both));
                 out.extend(index.get(tenant).into_iter().flat_map(visible).flatten());
             }
-            (_, StreamSelector::Visible(restriction)) => self.select_where(tenant, &|s| s.is_shown(restriction), out),
+            (_, StreamSelector::Visible(restriction, matchers)) => {
+                self.select_where(
+                    tenant,
+                    &|s| s.is_shown(restriction) && matches_labels(s.label_bytes(), matchers),
+                    out,
+                );
+            }
             (_, StreamSelector::All) => self.select_where(tenant, &|_| true, out),
         }
     }

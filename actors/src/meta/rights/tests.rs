@@ -101,3 +101,16 @@ fn grants_and_logins_stay_within_their_bounds() {
     state.change_access(login(40, "late", 100)).unwrap();
     assert_eq!(numbers(&state), [40], "logins that have ended make room");
 }
+
+#[test]
+fn a_revocation_ends_the_logins_that_a_person_has_under_another_name() {
+    let mut state = fourth_level();
+    for (number, subject, name) in [(1, "s", "old"), (2, "s", "new"), (3, "other", "old2")] {
+        let AccessChange::Logins(LoginChange::Add(record)) = login(number, subject, 5) else { unreachable!() };
+        state
+            .change_access(AccessChange::Logins(LoginChange::Add(LoginRecord { name: name.into(), ..record })))
+            .unwrap();
+    }
+    state.change_access(AccessChange::Logins(LoginChange::EndAll { name: "new".into() })).unwrap();
+    assert_eq!(Vec::from_iter(state.logins.iter().map(|login| &login.subject)), ["other"]);
+}

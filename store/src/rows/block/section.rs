@@ -286,8 +286,8 @@ impl Section {
             StreamSelector::All => self.matching(&[]),
             StreamSelector::Matching(matchers) => self.matching(matchers),
             // Spans have no label index.
-            StreamSelector::Visible(_) if self.block.signal == Signal::Traces => Err(Error::Restricted),
-            StreamSelector::Visible(restriction) => restriction.select(|matchers| self.matching(matchers)),
+            StreamSelector::Visible(..) if self.block.signal == Signal::Traces => Err(Error::Restricted),
+            StreamSelector::Visible(restriction, matchers) => restriction.select(matchers, |both| self.matching(both)),
         }
     }
 

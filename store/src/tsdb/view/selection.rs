@@ -65,11 +65,12 @@ impl<'a> Selection<'a> {
         let key = |matchers: &[Matcher]| SelectorKey::new(matchers.iter().map(|m| (&*m.name, m.op as u32, &*m.value)));
         let selector = LazyCell::new(|| key(matchers));
         // Each lookup has the matchers of both, so the selections that blocks keep are right for every reader.
-        let restricted = view.restriction.as_ref().map(|restriction| restriction.and(matchers));
         for block in view.blocks.iter().filter(|block| block.concerns(tenant, range)) {
-            let ids = match &restricted {
+            let ids = match &view.restriction {
                 None => block.select(tenant, matchers, LazyCell::force(&selector).as_ref())?,
-                Some(restricted) => restricted.select(|both| block.select(tenant, both, key(both).as_ref()))?,
+                Some(restriction) => {
+                    restriction.select(matchers, |both| block.select(tenant, both, key(both).as_ref()))?
+                }
             };
             if !ids.is_empty() {
                 held.add(ids.serialized_size() as u64)?;
@@ -78,9 +79,9 @@ impl<'a> Selection<'a> {
         }
         let mut heads = Vec::new();
         for (at, head) in view.heads.iter().enumerate().filter(|(_, head)| head.overlaps(range.0, range.1)) {
-            let ids = match &restricted {
+            let ids = match &view.restriction {
                 None => head.select(tenant, matchers),
-                Some(restricted) => restricted.select::<Error>(|both| Ok(head.select(tenant, both)))?,
+                Some(restriction) => restriction.select::<Error>(matchers, |both| Ok(head.select(tenant, both)))?,
             };
             heads.extend((!ids.is_empty()).then_some((at, ids)));
         }

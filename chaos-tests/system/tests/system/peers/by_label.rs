@@ -135,6 +135,14 @@ async fn no_route_shows_a_hidden_name_value_or_line() {
     }
     assert!(leaking * 3 > questions.len() * 2, "only {leaking} of {} answers have a marker", questions.len());
 
+    // Each of several tenants has its own restriction.
+    let policy = format!("{SHARED}:%7Bteam%3D%22none%22%7D");
+    for (tenants, count) in [(format!("{SHARED}|{SOLO}"), 1), (format!("{SHARED}|empty"), 0)] {
+        let headers = [("x-scope-orgid", &*tenants), ("x-prom-label-policy", &policy)];
+        let families = cluster.http.get_with("/api/v1/metadata", &[], &headers).await.json()["data"].take();
+        assert_eq!(families.as_object().unwrap().len(), count, "{families}");
+    }
+
     let operator = json!({"name": "operator", "scopes": ["admin"]});
     admin(&cluster.http, "", Method::POST, "/admin/v1/tokens", operator).await;
     let required = json!({"settings": {"access.mode": "required"}});

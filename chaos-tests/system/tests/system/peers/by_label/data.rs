@@ -67,7 +67,10 @@ async fn write_samples(http: &Http, team: usize, start_ms: i64, rng: &mut StdRng
             TimeSeries { exemplars: vec![exemplar], ..TimeSeries::of(&labels, 1.0, timestamp) }
         })
     });
-    let metadata = vec![Metadata { kind: 2, name: own.clone(), help: marked(team, "help"), unit: String::new() }];
+    // A gauge has no series with a suffix, so the visible `requests_total` must not reveal the hidden `requests`.
+    let families = [own.clone()].into_iter().chain((team > 0).then(|| "requests".to_owned()));
+    let metadata =
+        families.map(|name| Metadata { kind: 2, name, help: marked(team, "help"), unit: String::new() }).collect();
     post_samples(http, team, WriteRequest { timeseries: series.collect(), metadata }).await;
 }
 
@@ -104,12 +107,12 @@ fn attribute(key: &str, value: &str) -> Value {
 async fn write_spans(http: &Http, start_s: i64, rng: &mut StdRng) -> Vec<String> {
     let mut traces = BTreeSet::new();
     for request in differential_traces::spans::requests(start_s * 1000, 0.9, rng) {
-        for team in 0..TEAMS.len() {
+        for (team, (_, namespace)) in TEAMS.into_iter().enumerate() {
             let mut request = request.clone();
             for resource in request["resourceSpans"].as_array_mut().unwrap() {
                 let key = if team == 2 { MARKER } else { "k8s.namespace.name" };
                 let attributes = resource["resource"]["attributes"].as_array_mut().unwrap();
-                attributes.push(attribute(key, TEAMS[team].1));
+                attributes.push(attribute(key, namespace));
                 if team == 1 {
                     attributes[0] = attribute("service.name", MARKER);
                 }
