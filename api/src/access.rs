@@ -1,4 +1,4 @@
-//! Who may send a request: tokens, JWTs and logins, their tenants, scopes and selectors, and what each route asks for.
+//! Access control: tokens, JWTs and logins, their tenants, scopes and selectors, and the right that each route needs.
 //!
 //! [`layer`] stands around all routes of all listeners. The table of tokens is replaced as a whole, so a check takes no lock.
 mod check;

@@ -76,7 +76,7 @@ impl Issuers {
     }
 
     /// Names of the issuers whose keys could not be fetched at the last try.
-    pub(crate) fn failing(&self) -> impl Iterator<Item = &str> {
+    pub fn failing(&self) -> impl Iterator<Item = &str> {
         self.all.iter().filter(|issuer| issuer.is_failing()).map(|issuer| issuer.config.name.as_str())
     }
 

@@ -156,7 +156,8 @@ async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
     if forwards_identity {
         out::note(
             "Grafana must sign its users in at an issuer of the cluster, with use_refresh_token and with groups in the ID \
-             token. Its own alert rules carry no identity, so use the rules of Trine.",
+             token. That issuer's `audiences` must have Grafana's client id. Grafana's own alert rules carry no identity, so \
+             use the rules of Trine.",
         )?;
     }
     if let Some(grafana) = grafana {

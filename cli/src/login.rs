@@ -10,7 +10,7 @@ use trine_protocol::whoami::{self, Caller, SignInOptions};
 
 use crate::admin::with_selectors;
 use crate::client::connection::NodeAddress;
-use crate::client::{Client, block_on, logins};
+use crate::client::{Client, Failure, block_on, logins};
 use crate::error::{Error, io};
 use crate::moment::{now_ms, span};
 use crate::out;
@@ -106,9 +106,16 @@ pub fn logout(LoginFlags { node }: &LoginFlags) -> Result<(), Error> {
 pub fn whoami(WhoamiFlags { json, node }: &WhoamiFlags) -> Result<(), Error> {
     let client = client(node)?;
     let caller: Caller = block_on(async {
-        client.get(whoami::PATH, &[]).await.map_err(|failure| match failure.has_status(StatusCode::UNAUTHORIZED) {
-            true => Error::Query(format!("{failure}; run `trine login`, or set TRINE_TOKEN")),
-            false => failure.into(),
+        client.get(whoami::PATH, &[]).await.map_err(|failure| match failure {
+            Failure::Refused { status: StatusCode::UNAUTHORIZED, text, .. } => {
+                let document: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+                let reason = printable(document["error"].as_str().unwrap_or(&text));
+                Error::Query(format!(
+                    "{} does not know you; run `trine login`, or set TRINE_TOKEN ({reason})",
+                    client.url
+                ))
+            }
+            failure => failure.into(),
         })
     })?;
     out::document(*json, &caller, || described(&caller, now_ms()))
@@ -133,7 +140,7 @@ fn described(Caller { required, name, issuer, subject, ends_unix_ms, rights }: &
         add("right", format!("{} in {place}", right.scopes.join(", ")));
     }
     if !required {
-        add("note", "this cluster requires no credentials, so everybody has all rights".to_owned());
+        add("note", "access.mode is not `required`, so requests without credentials have all rights".to_owned());
     } else if rights.is_empty() {
         add("right", "none; ask an admin for a grant, and sign in again".to_owned());
     }

@@ -282,6 +282,8 @@ mod tests {
             ("node.memory_bytes=-1", ["`node.memory_bytes`", "-1 is not a number of bytes"]),
             ("storage.wal_bytes=true", ["`storage.wal_bytes`", "a size like 512MiB"]),
             ("node.colour=red", ["`node.colour` in --set: unknown key", "the keys of [node] are advertise, data_dir"]),
+            ("access.sign_in.clientid=a", ["unknown key", "the keys of [access.sign_in] are client_id, "]),
+            ("access.issuers.id.uri=a", ["unknown key", "the keys of [access.issuers.id] are audiences, "]),
             ("colour=red", ["`colour` in --set: unknown key", "the sections are access, cluster, compaction, ha, "]),
             ("storage=red", ["`storage`", "the value is not a section with keys"]),
             ("nod.name=red", ["`nod` in --set: unknown key", "docs/config.md"]),

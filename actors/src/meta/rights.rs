@@ -25,7 +25,7 @@ pub struct GrantRecord {
     pub issuer: String,
     /// Names and values, which must all match.
     pub claims: Vec<(String, String)>,
-    /// As in a [`TokenRecord`].
+    /// The same bits as in a [`TokenRecord`].
     pub scopes: u8,
     pub tenants: Vec<String>,
     /// Selectors of the visible data. Without any, all is visible.
@@ -80,7 +80,7 @@ impl Rights {
         self.selectors.extend(free.map(|(name, only)| (name.clone(), only.clone())));
         for (name, grant) in &restored.grants {
             if !self.grants.contains_key(name) {
-                // As with tokens, the rows beyond the bounds are left out.
+                // Grants beyond the bounds are left out, like tokens.
                 drop(self.set_grant(name.clone(), grant.clone()));
             }
         }

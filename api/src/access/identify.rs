@@ -18,7 +18,7 @@ const ID_TOKEN: &str = "x-id-token";
 /// Longest credentials that are looked at. A JWT with 200 groups has 11 KB.
 const VALUE_BYTES_MAX: usize = 16 << 10;
 /// Longest wait for a login that another node has just made, and the interval between two looks.
-const LOGIN_PATIENCE: Duration = Duration::from_secs(2);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const LOGIN_POLL: Duration = Duration::from_millis(10);
 
 fn unknown(reason: &str) -> ApiError {
@@ -37,7 +37,7 @@ pub(super) async fn identify(
         let found =
             Lookup { table: &table, issuers: api.issuers(), now_ms: api.now_ms() }.find(headers, certified).await;
         let lags = matches!(found, Err(ApiError::NotReady { .. })) && table.mode != AccessMode::Unknown;
-        if !lags || Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + LOGIN_PATIENCE) {
+        if !lags || Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + LOGIN_TIMEOUT) {
             return found;
         }
         Box::pin(sleep(LOGIN_POLL)).await;
@@ -82,6 +82,9 @@ impl Lookup<'_> {
                 None => not_known(),
             },
             Err(refusal) if has_several(headers, AUTHORIZATION.as_str()) => return Err(refusal),
+            Err(refusal) if self.issuers.sign_in().is_some() && !headers.contains_key(AUTHORIZATION) => {
+                unknown(&format!("{refusal}; in a terminal, run `trine login`"))
+            }
             Err(refusal) => refusal,
         };
         // The header has no credentials for Trine. It may be meant for a proxy that has its own sign-in.

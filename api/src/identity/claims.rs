@@ -9,7 +9,7 @@ use crate::backend::Identity;
 use crate::credentials::{Grant, short};
 use crate::error::ApiError;
 
-/// As OpenID Connect has it.
+/// The limit of OpenID Connect.
 const SUBJECT_BYTES_MAX: usize = 255;
 /// Claims about the JWT itself, which a refusal leaves out.
 const OF_PROTOCOL: [&str; 12] =

@@ -1,5 +1,5 @@
 //! The code flow of OpenID Connect, with PKCE. The browser keeps the state, so any node can finish a sign-in.
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -176,7 +176,13 @@ async fn exchange(client: &Client, transport: &Transport, code: &str, attempt: &
         // Its description may quote the code or the secret.
         RequestTokenError::ServerResponse(refusal) => ApiError::BadRequest(match refusal.error().as_ref() {
             "invalid_grant" => "the provider refuses the code, which is too old or was used before".to_owned(),
-            "invalid_client" => "the provider refuses the client_id or the secret of [access.sign_in]".to_owned(),
+            "invalid_client" => {
+                // Any client can cause this error as often as it likes, and only a restart reads another secret.
+                static WARNING: Once = Once::new();
+                let reason = "the provider refuses the client_id or the secret of [access.sign_in]";
+                WARNING.call_once(|| tracing::warn!("{reason}"));
+                reason.to_owned()
+            }
             other => format!("the provider refuses the code with the error {:?}", short(other)),
         }),
         RequestTokenError::Parse(..) | RequestTokenError::Other(_) => {

@@ -110,6 +110,9 @@ fn check_sign_in(issuers: &BTreeMap<String, IssuerSection>, sign_in: &SignInSect
             &format!("{session_s} is not between {} and {}", SESSION_S.start(), SESSION_S.end()),
         );
     }
+    if public_url.trim_end_matches('/').ends_with("/login/callback") {
+        return wrong("public_url", "leave out /login/callback, which Trine adds");
+    }
     check_base_url("access.sign_in.public_url", public_url)
 }
 

@@ -8,10 +8,11 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
-use trine_api::credentials::{AccessMode, AccessTable};
+use trine_api::credentials::{AccessMode, AccessTable, parse_only};
 
 use crate::access::table;
 use crate::client::{Client, enc, now_ns, serve};
+use crate::issuer::{Key, grant, trusting};
 
 type Socket = WebSocketStream<TcpStream>;
 type Headers<'a> = &'a [(&'static str, &'a str)];
@@ -26,7 +27,10 @@ struct Served {
 
 impl Served {
     async fn new() -> Self {
-        let client = Client::new();
+        Self::of(Client::new()).await
+    }
+
+    async fn of(client: Client) -> Self {
         let (address, _) = serve(&client.router, std::future::pending()).await;
         Self { client, address }
     }
@@ -155,6 +159,26 @@ async fn a_tail_ends_with_its_token_and_takes_no_cookie_from_other_pages() {
     served.client.api.set_access(AccessTable { mode: AccessMode::Required, ..AccessTable::default() });
     let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail goes on") };
     assert_eq!((u16::from(close.code), &*close.reason), (1011, "the token is not known; it may have been revoked"));
+}
+
+#[tokio::test]
+async fn a_tail_with_a_jwt_shows_only_visible_lines_and_ends_when_its_grant_changes() {
+    let key = Key::new("k");
+    let served = Served::of(trusting(&key).0).await;
+    let grant_only = |changes: u64, selector: &str| {
+        let mut grant = grant(&[("groups", "read")], 1);
+        grant.right.only = Some(parse_only(&[selector.to_owned()]).unwrap().into());
+        served.client.api.set_access(AccessTable { grants: [grant].into(), changes, ..table(AccessMode::Required) });
+    };
+    served.client.api.set_access(AccessTable::default());
+    served.push("a", &[(1, "hidden")]).await;
+    grant_only(1, r#"{app="y"}"#);
+    let mut socket = served.open(TAIL, &enc(r#"{app="x"}"#), &[("x-id-token", &key.jwt(json!({})))]).await.unwrap();
+    grant_only(2, r#"{app="x"}"#);
+    let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail has a line") };
+    assert!(close.reason.contains("have changed"), "{close}");
+    let mut socket = served.open(TAIL, &enc(r#"{app="x"}"#), &[("x-id-token", &key.jwt(json!({})))]).await.unwrap();
+    assert!(next(&mut socket).await.to_text().unwrap().contains("hidden"));
 }
 
 #[tokio::test]

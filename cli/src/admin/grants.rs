@@ -73,7 +73,7 @@ enum GrantCommand {
     #[command(hide = true)]
     Sync {
         prefix: String,
-        /// As `list --json` prints them, without the prefix.
+        /// The grants in the form of `list --json`, without the prefix.
         #[arg(value_parser = |text: &str| serde_json::from_str::<Vec<AdminGrant>>(text))]
         grants: ::std::vec::Vec<AdminGrant>,
     },

@@ -38,8 +38,17 @@ impl Node {
 
     /// Sends a request, and returns the text of the answer. `None` stands for 404.
     pub(crate) async fn find(&self, request: RequestBuilder) -> Result<Option<String>, Error> {
+        self.text_unless(request, &[StatusCode::NOT_FOUND]).await
+    }
+
+    /// The same with other statuses that `None` stands for.
+    pub(crate) async fn text_unless(
+        &self,
+        request: RequestBuilder,
+        absent: &[StatusCode],
+    ) -> Result<Option<String>, Error> {
         let reply = request.send().await.map_err(|error| self.unreachable(&error))?;
-        if reply.status() == StatusCode::NOT_FOUND {
+        if absent.contains(&reply.status()) {
             return Ok(None);
         }
         self.successful(reply).await?.text().await.map(Some).map_err(|error| self.unreachable(&error))

@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use reqwest::StatusCode;
 use serde::Deserialize;
 use serde_json::Value;
 use trine_protocol::alerting::{Alerting, SentAlert};
@@ -42,8 +43,11 @@ pub(super) async fn alerting_or_warning(node: &Node) -> Result<Alerting, Error> 
 }
 
 async fn alerting(node: &Node) -> Result<Alerting, Error> {
-    // Release 0.2.0 does not have the route.
-    let Some(text) = node.find(node.get("/trine/v1/alerting")).await? else { return Ok(Alerting::default()) };
+    // Release 0.2.0 does not have the route, and a restricted reader may not use it.
+    let absent = [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN];
+    let Some(text) = node.text_unless(node.get("/trine/v1/alerting"), &absent).await? else {
+        return Ok(Alerting::default());
+    };
     serde_json::from_str(&text).map_err(|error| node.unexpected(error))
 }
 

@@ -40,7 +40,10 @@ pub(crate) struct Told {
     pub(crate) weak_points: Vec<String>,
 }
 
-fn told(api: &Api, weak_points: Vec<String>) -> Told {
+fn told(api: &Api, mut weak_points: Vec<String>) -> Told {
+    let failing = api.issuers().failing();
+    weak_points
+        .extend(failing.map(|name| format!("cannot fetch the keys of the issuer {name}; its log has the reason")));
     let table = api.access();
     let uses = table.holders.iter().filter_map(|(hash, holder)| {
         let last = holder.uses.last()?;

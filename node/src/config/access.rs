@@ -102,6 +102,7 @@ mod tests {
             ("issuer = 'id'", "issuer = 'pods'", "sign_in.issuer", "with a url"),
             ("client_secret_file = 'f'", "", "sign_in.client_secret_file", "name the file"),
             ("client_id = 'c'", "client_id = 'c'\nscopes = []", "sign_in.scopes", "openid"),
+            ("/trine/", "/login/callback", "sign_in.public_url", "leave out"),
             ("[::1]", "trine.example.org", "sign_in.public_url", "https://"),
         ] {
             let said = check(&good.replace(old, new)).unwrap_err();

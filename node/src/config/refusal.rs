@@ -2,6 +2,7 @@
 use std::path::Path;
 
 use figment::error::Kind;
+use trine_api::identity::sections::{IssuerSection, SignInSection};
 use trine_query::go::yaml::{invisible_in, without_value};
 
 use super::Config;
@@ -65,7 +66,12 @@ fn may_be_secret(path: &[String]) -> bool {
 fn siblings(parents: &[&str]) -> String {
     let defaults = toml::Table::try_from(Config::default()).unwrap_or_default();
     let names = |table: &toml::Table| table.keys().cloned().collect::<Vec<_>>().join(", ");
+    let of_access = |keys: Result<toml::Table, _>| {
+        format!("the keys of [{}] are {}", parents.join("."), names(&keys.unwrap_or_default()))
+    };
     match parents {
+        ["access", "sign_in"] => of_access(toml::Table::try_from(SignInSection::default())),
+        ["access", "issuers", _] => of_access(toml::Table::try_from(IssuerSection::default())),
         [section, ..] => {
             let keys = defaults.get(*section).and_then(toml::Value::as_table).map(names).unwrap_or_default();
             format!("the keys of [{section}] are {keys}")

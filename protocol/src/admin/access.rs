@@ -68,7 +68,7 @@ pub struct GrantRequest {
     pub issuer: String,
     /// All of them must match.
     pub claims: Vec<GrantClaim>,
-    /// As for a token. A JWT never gets `admin` or `delete`.
+    /// The same scopes as those of a token. A JWT never gets `admin` or `delete`.
     pub scopes: Vec<String>,
     /// Names of tenants, or patterns with `*`. Only `admin` needs none.
     #[serde(default)]

@@ -2042,7 +2042,7 @@ export interface components {
             issuer: string;
             /** @description Selectors of the visible data, as for a token. */
             only: string[];
-            /** @description As for a token. A JWT never gets `admin` or `delete`. */
+            /** @description The same scopes as those of a token. A JWT never gets `admin` or `delete`. */
             scopes: string[];
             /** @description Names of tenants, or patterns with `*`. Only `admin` needs none. */
             tenants: string[];

@@ -2,7 +2,7 @@
 use reqwest::Method;
 use serde_json::json;
 use trine_protocol::remote_write::{TimeSeries, WriteRequest};
-use trine_test_kit::{Cluster, Program, now_ms, now_ns, output_of, until};
+use trine_test_kit::{Cluster, Program, now_ms, now_ns, until};
 
 use super::answers::Caller;
 use super::data::{self, MARKER, SHARED, TEAMS, marked};
@@ -52,8 +52,9 @@ async fn alerts_and_tails_have_only_visible_data_and_a_tail_ends_with_its_token(
         command.env("TRINE_TOKEN", &token).env("TRINE_TENANT", SHARED);
         command
     };
-    let listed = output_of(&mut command(&["alerts"]));
-    assert!(listed.contains("Busy") && !listed.contains(MARKER), "{listed}");
+    let output = command(&["alerts"]).output().unwrap();
+    let listed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(listed.contains("Busy") && !listed.contains(MARKER) && !listed.contains("warning"), "{listed}");
 
     let tail = Program::start("tail", &mut command(&["tail", r#"{app="live"}"#]), cluster.dir());
     let shows = async |text: &str| {

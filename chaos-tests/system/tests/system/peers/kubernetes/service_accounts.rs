@@ -22,7 +22,7 @@ async fn an_agent_writes_with_a_projected_token_that_kubernetes_renews() {
         let claims = [json!({"name": "sub", "value": "system:serviceaccount:ops:trine-agent"})];
         json!([{"name": name, "issuer": "pods", "claims": claims, "scopes": ["ingest"], "tenants": ["prod"], "only": []}])
     };
-    // As the Job of the chart does, once with old values and once with new ones.
+    // The Job of the chart runs this command. Here it runs with old values, and then with new ones.
     for name in ["old", "agents"] {
         admin(&["admin", "grant", "sync", "helm.", &grant(name).to_string()]);
     }
