@@ -66,7 +66,7 @@ fn render(source: &str) -> Page {
     let mut page = Page::default();
     page.line(
         "# Configuration\n\n\
-         This page is generated from the sections in `node/src/config` and `bucket/src/config.rs` by `.ci/fix`.\n\n\
+         This page is generated from the doc comments of each section in the sources by `.ci/fix`.\n\n\
          `trine node` reads its settings from four places: the defaults, a TOML file (`--config FILE` or `TRINE_CONFIG`), the\n\
          environment, and flags. A later place overrides an earlier one. The key `data_dir` of `[node]` is\n\
          `TRINE__NODE__DATA_DIR` in the environment and `--set node.data_dir=…` as a flag. Some keys also have a flag of their\n\
