@@ -38,10 +38,11 @@ impl RuntimeKind {
     }
 }
 
-/// Counts blocked time by runtime.
+/// Counts blocked time and tasks by runtime.
 #[derive(Debug, Default)]
 pub struct Watchdog {
     blocked_seconds: [AtomicU64; RuntimeKind::ALL.len()],
+    tasks: [AtomicU64; RuntimeKind::ALL.len()],
 }
 
 /// The watchdog's thread ends when this is dropped.
@@ -56,6 +57,11 @@ impl Watchdog {
         self.blocked_seconds[kind as usize].load(Ordering::Relaxed)
     }
 
+    /// Tasks that had not ended at the last check.
+    pub fn tasks(&self, kind: RuntimeKind) -> u64 {
+        self.tasks[kind as usize].load(Ordering::Relaxed)
+    }
+
     /// Starts the thread.
     pub(crate) fn watch(self: Arc<Self>, runtimes: &[(RuntimeKind, Handle)]) -> io::Result<Watching> {
         let mut workers: Vec<Worker> = runtimes.iter().flat_map(|(kind, handle)| Worker::all(*kind, handle)).collect();
@@ -63,9 +69,19 @@ impl Watchdog {
         std::thread::Builder::new().name("trine-watchdog".into()).spawn(move || {
             while stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
                 workers.iter_mut().for_each(|worker| self.check(worker));
+                self.count_tasks(&workers);
             }
         })?;
         Ok(Watching { _running: running })
+    }
+
+    fn count_tasks(&self, workers: &[Worker]) {
+        for kind in RuntimeKind::ALL {
+            // The threads of a runtime share its count.
+            let firsts = workers.iter().filter(|worker| worker.kind == kind && worker.number == 0);
+            let tasks: usize = firsts.map(|worker| worker.metrics.num_alive_tasks()).sum();
+            self.tasks[kind as usize].store(tasks as u64, Ordering::Relaxed);
+        }
     }
 
     fn check(&self, worker: &mut Worker) {
@@ -127,6 +143,19 @@ mod tests {
             watchdog.check(worker);
             std::thread::yield_now();
         }
+    }
+
+    #[test]
+    fn a_task_counts_once_in_the_kind_of_its_runtime() {
+        let runtimes = [(); 2].map(|()| tokio::runtime::Builder::new_multi_thread().worker_threads(2).build().unwrap());
+        let mut workers = Vec::new();
+        for runtime in &runtimes {
+            (0..3).for_each(|_| drop(runtime.spawn(std::future::pending::<()>())));
+            workers.extend(Worker::all(RuntimeKind::Shards, runtime.handle()));
+        }
+        let watchdog = Watchdog::default();
+        watchdog.count_tasks(&workers);
+        assert_eq!(RuntimeKind::ALL.map(|kind| watchdog.tasks(kind)), [0, 0, 6]);
     }
 
     #[test]

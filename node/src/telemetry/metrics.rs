@@ -5,12 +5,11 @@ mod backups;
 mod document;
 mod expiry;
 mod generator;
+mod healing;
 mod jobs;
 mod rules;
 mod scraping;
 mod tier;
-
-use std::collections::BTreeMap;
 
 use trine_actors::Cluster;
 use trine_actors::cluster::{Layer, PeerZone, Replayed};
@@ -19,7 +18,7 @@ use trine_actors::host::watchdog::RuntimeKind;
 use trine_actors::ingest::spread::SpreadView;
 use trine_actors::meta::{META_SHARD, Operation, OperationState};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubReply, StatusReply, Verification};
-use trine_actors::shard::{BlockOrigin, FetchCounts, MergeCounts, SealCause};
+use trine_actors::shard::{BlockOrigin, MergeCounts, SealCause};
 use trine_api::MetricsSource;
 use trine_api::metrics::MetricKind::{Counter, Gauge};
 use trine_api::metrics::{Label, Metric, MetricFamily, Reading};
@@ -28,15 +27,14 @@ use trine_store::wal::WalStats;
 
 use crate::tls::Ends;
 
-/// Kinds of things that can be damaged.
-const KINDS: Label = ("kind", "replica, block, wal, metadata");
-
 /// Shares of the memory budget.
 const SHARES: Label = (
     "share",
     "series, samples, heads, queries, block_cache, answer_cache, writes, seals, scraping, discovery, rules, \
      span_metrics, block_lists",
 );
+
+const RUNTIME: Label = ("runtime", "main, raft, shards");
 
 /// The zone of a peer.
 const ZONE: Label = ("zone", "same, other, unknown");
@@ -143,10 +141,13 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::labelled(
         Counter,
         "trine_node_blocked_seconds_total",
-        &[("runtime", "main, raft, shards")],
+        &[RUNTIME],
         "Time for which long tasks or locks blocked threads of a runtime, in seconds. Less than a second at a time is not counted.",
         |s| RuntimeKind::ALL.map(|kind| reading([kind.as_str()], s.cluster.watchdog().blocked_seconds(kind))).into(),
     ),
+    Metric::labelled(Gauge, "trine_node_tasks", &[RUNTIME], "Tasks of each runtime that have not ended.", |s| {
+        RuntimeKind::ALL.map(|kind| reading([kind.as_str()], s.cluster.watchdog().tasks(kind))).into()
+    }),
     // Queries.
     Metric::labelled(
         Counter,
@@ -408,63 +409,7 @@ const METRICS: &[Metric<Snapshot>] = &[
         "Replicas that stopped because of an error and were opened again.",
         |s| s.cluster.reopened().map(|(cause, count)| reading([cause], count)).into(),
     ),
-    // Damage, and the way back.
-    Metric::labelled(
-        Counter,
-        "trine_replicas_quarantined_total",
-        &[
-            ("kind", "replica, wal"),
-            (
-                "reason",
-                "wal_corrupt, log_missing, log_unusable, directory_missing, manifest_missing, manifest_damaged, \
-                 block_damaged, file_missing, file_unreadable",
-            ),
-        ],
-        "Replicas that the node found damaged and took out of use.",
-        |s| s.found(|kind| matches!(kind, "replica" | "wal")),
-    ),
-    Metric::labelled(
-        Counter,
-        "trine_healing_found_total",
-        &[KINDS, ("reason", "")],
-        "Replicas, blocks, log streams and copies of the metadata that the node found damaged.",
-        |s| s.found(|_| true),
-    ),
-    Metric::labelled(
-        Counter,
-        "trine_healing_healed_total",
-        &[KINDS],
-        "Replicas, blocks, log streams and copies of the metadata that were damaged and are healed.",
-        |s| s.cluster.healing().counts().healed.iter().map(|(kind, count)| reading([kind], *count)).collect(),
-    ),
-    Metric::labelled(
-        Gauge,
-        "trine_healing_records",
-        &[KINDS, ("state", "quarantined, healing, healed, failed")],
-        "Records of damage that `/admin/v1/healing` lists, by state. Alert on `failed`.",
-        |s| {
-            let mut records = BTreeMap::new();
-            for record in s.cluster.healing().records() {
-                *records.entry([record.kind.as_str(), record.state.as_str()]).or_insert(0) += 1;
-            }
-            records.into_iter().map(|(labels, count)| reading(labels, count)).collect()
-        },
-    ),
-    Metric::counter(
-        "trine_replicas_replaced_total",
-        "Replicas that were replaced on another node while this node led their shard.",
-        |s| s.cluster.replicas_replaced() as f64,
-    ),
-    Metric::counter(
-        "trine_fetch_bytes_total",
-        "Bytes that this node fetched from other nodes for new replicas.",
-        |s| s.fetched.bytes as f64,
-    ),
-    Metric::counter(
-        "trine_fetch_files_total",
-        "Block files that this node fetched from other nodes for new replicas.",
-        |s| s.fetched.files as f64,
-    ),
+    // Operations and keep rules.
     Metric::labelled(
         Gauge,
         "trine_operation_paused",
@@ -498,9 +443,6 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::counter("trine_keep_gaps_total", "Windows in which a keep rule has left data out.", |s| {
         s.cluster.keep_gaps_count() as f64
     }),
-    Metric::counter("trine_fetch_resumed_total", "Fetches of a file that continued after an interruption.", |s| {
-        s.fetched.resumed as f64
-    }),
 ];
 
 /// State of the node at one scrape.
@@ -513,7 +455,6 @@ struct Snapshot {
     spreads: SpreadView,
     replayed: Replayed,
     merged: MergeCounts,
-    fetched: FetchCounts,
 }
 
 impl Snapshot {
@@ -527,7 +468,6 @@ impl Snapshot {
             spreads: cluster.spread_view(),
             replayed: cluster.replayed(),
             merged: cluster.merged(),
-            fetched: cluster.fetched(),
         }
     }
 
@@ -545,13 +485,6 @@ impl Snapshot {
         let meta = self.cluster.meta();
         let open = meta.balance.open.iter();
         open.map(|operation| reading([&operation.id, operation.work.kind()], value(operation))).collect()
-    }
-
-    /// Damage found, by kind and reason.
-    fn found(&self, is_wanted: fn(&str) -> bool) -> Vec<Reading> {
-        let found = self.cluster.healing().counts().found;
-        let wanted = found.iter().filter(|((kind, _), _)| is_wanted(kind));
-        wanted.map(|((kind, reason), count)| reading([kind, reason], *count)).collect()
     }
 }
 
@@ -594,6 +527,7 @@ impl MetricsSource for NodeMetrics {
             .chain(scraping::METRICS)
             .chain(generator::METRICS)
             .chain(backups::METRICS)
+            .chain(healing::METRICS)
             .map(|metric| metric.family(&self.cluster))
             .chain(tier::METRICS.iter().map(|metric| metric.family(&tier)))
             .chain(jobs::METRICS.iter().map(|metric| metric.family(&jobs)))

@@ -1,7 +1,7 @@
 //! `docs/metrics.md`, made from the tables of metrics.
 use trine_api::metrics::{Definition, Label, definitions};
 
-use super::{METRICS, backups, expiry, generator, rules, scraping};
+use super::{METRICS, backups, expiry, generator, healing, rules, scraping};
 use crate::document::{Page, cell};
 
 /// Beginning of the names that Trine chose itself.
@@ -24,7 +24,7 @@ fn the_page_says_what_the_tables_say() {
     let mut all: Vec<Definition> = definitions()
         .chain(METRICS.iter().map(|metric| metric.definition))
         .chain(rules::METRICS.iter().chain(scraping::METRICS).chain(generator::METRICS).map(|metric| metric.definition))
-        .chain(backups::METRICS.iter().map(|metric| metric.definition))
+        .chain(backups::METRICS.iter().chain(healing::METRICS).map(|metric| metric.definition))
         .chain(super::tier::METRICS.iter().map(|metric| metric.definition))
         .chain(super::jobs::METRICS.iter().map(|metric| metric.definition))
         .chain(expiry::METRICS.iter().map(|metric| metric.definition))
