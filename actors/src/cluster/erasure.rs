@@ -14,7 +14,7 @@ use crate::meta::{LineDelete, MetaState, Setting};
 
 /// Allowance for the seals, purges and removals around the rewrite of blocks.
 const STEPS_MS: u64 = 10 * 60_000;
-/// A shard plans one compaction at each of its ticks, and needs one more tick for a cold block.
+/// A shard may wait for two of its ticks before it rewrites a cold block.
 const BLOCK_MS: u64 = 10_000;
 /// Rate of compactions, unless their limit is lower. `docs/benchmarks/savings.md` has the measured ones.
 const BYTES_PER_SECOND: u64 = 8 << 20;

@@ -52,8 +52,9 @@ impl RetentionPeriods {
 
 const STEP_MS_LEAST: u64 = 1_000;
 const STEP_MS_MOST: u64 = 600_000;
-/// Between two looks while blocks of a split are left. Each of them is rewritten by itself, and takes room twice until then.
-const SHARED_TICK: Duration = Duration::from_millis(250);
+/// Pause after a compaction. A split and a deletion rewrite each block by itself. With a whole tick for each, the blocks of a
+/// split would take room twice for long, and steady deletions would fall behind and hold up all merges.
+const SHORT_TICK: Duration = Duration::from_millis(250);
 /// A search for facts to expire looks so far ahead, so that an idle shard needs few searches.
 const AHEAD_MS: u64 = 60_000;
 
@@ -85,12 +86,14 @@ pub(super) async fn compact(
     let mut searched = Searched::default();
     let mut unexpired = Unexpired::default();
     let mut statuses = handle.group.watch();
+    let mut has_more = false;
     loop {
         tokio::select! {
             _ = stop.changed() => return,
             _ = ticks.tick() => {}
-            () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks(|block| block.cold.is_none()) => {}
+            () = after_compactions(&handle), if has_more || handle.has_shared_blocks(|block| block.cold.is_none()) => {}
         }
+        has_more = false;
         #[cfg(debug_assertions)]
         if bugs.stops_at(&format!("compaction-{}", handle.shard)) {
             continue;
@@ -106,11 +109,19 @@ pub(super) async fn compact(
         } else if !handle.disk.is_full() {
             // Nothing starts this task again, so a panic must not end it.
             match AssertUnwindSafe(look(&handle, &config, &mut searched, &mut unexpired)).catch_unwind().await {
-                Ok(Ok(()) | Err(SubmitError::NotLeader { .. })) => {}
+                Ok(Ok(is_compacting)) => has_more = is_compacting,
+                Ok(Err(SubmitError::NotLeader { .. })) => {}
                 Ok(Err(error)) => warn!(shard = handle.shard, %error, "an expiry or compaction could not be proposed"),
                 Err(_panic) => config.expiry.report_failure(handle.shard, "the compactor panicked"),
             }
         }
+    }
+}
+
+async fn after_compactions(handle: &ShardHandle) {
+    tokio::time::sleep(SHORT_TICK).await;
+    while handle.is_compacting() {
+        tokio::time::sleep(SHORT_TICK).await;
     }
 }
 
@@ -155,12 +166,13 @@ impl Unexpired {
     }
 }
 
+/// Returns whether a compaction runs or was proposed.
 async fn look(
     handle: &ShardHandle,
     config: &CompactorConfig,
     searched: &mut Searched,
     unexpired: &mut Unexpired,
-) -> Result<(), SubmitError> {
+) -> Result<bool, SubmitError> {
     let view = handle.view();
     let agreed = config.expiry.agreed(handle.replica);
     let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
@@ -168,7 +180,7 @@ async fn look(
         && handle.observed().level() >= Level::FOURTH
         && handle.has_future_cutoff(settled_ms)
     {
-        return rewind(handle, ages, settled_ms).await;
+        return rewind(handle, ages, settled_ms).await.map(|()| false);
     }
     for signal in Signal::ALL {
         let found = match &agreed {
@@ -196,7 +208,7 @@ async fn look(
     handle.expire_lost().await?;
     // One at a time, so that each plan is made of what the last one has left.
     if handle.is_compacting() {
-        return Ok(());
+        return Ok(true);
     }
     // Merges delete nothing by this time, so they need not wait for its confirmation.
     let merge_ms = if config.expiry.settled_ms().is_some() { now_ms } else { now_ms.max(unix_ms()) };
@@ -213,18 +225,19 @@ async fn rewind(handle: &ShardHandle, ages: &RetentionPeriods, now_ms: u64) -> R
     Ok(())
 }
 
+/// Returns whether it has proposed one.
 async fn plan_compactions(
     handle: &ShardHandle,
     config: &CompactorConfig,
     searched: &mut Searched,
     now_ms: u64,
-) -> Result<(), SubmitError> {
+) -> Result<bool, SubmitError> {
     let manifest = handle.observed().manifest.load_full();
     let view = handle.view();
     let with_expired_stream = searched.expired_block(&view, &config.expiry).await;
     let unusable = handle.unusable_blocks();
     let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
-    let mut wanted = BTreeSet::new();
+    let (mut wanted, mut has_proposed) = (BTreeSet::new(), false);
     for signal in Signal::ALL {
         let cutoffs = cutoffs_of(&view, signal);
         let times = tenant_times(&view, signal);
@@ -264,9 +277,10 @@ async fn plan_compactions(
         let (blocks, window_ms) = (request.inputs.len(), request.window_ms);
         handle.propose(encode_compact(&request), false).await?;
         debug!(shard = handle.shard, signal = signal.as_str(), blocks, window_ms, "compaction proposed");
+        has_proposed = true;
     }
     handle.observed().wanted.store(Arc::new(wanted));
-    Ok(())
+    Ok(has_proposed)
 }
 
 /// Whether cut-offs have to move, by a step at least.

@@ -89,6 +89,32 @@ fn deleted_series_are_gone_when_the_answer_comes_and_new_ones_are_seen() {
     });
 }
 
+/// At one block in five seconds, steady deletions would fall behind for ever, and hold up all merges.
+#[test]
+fn the_rewrites_of_a_deletion_follow_each_other_without_a_tick_between_them() {
+    virtual_time::run(async {
+        const BLOCKS: usize = 20;
+        let policy = CompactionPolicy { windows_ms: Vec::new(), ..CompactionPolicy::default() };
+        let nodes = Nodes::start_with(3, policy).await;
+        for block in 0..BLOCKS {
+            for n in 0..SERIES {
+                nodes.write_at("up", n, TIME_MS + block as i64).await.unwrap();
+            }
+            assert!(nodes.nodes[0].flush().await.errors.is_empty());
+        }
+        let matchers = vec![Matcher::equal("__name__", "up")];
+        let delete = DeleteSeries { id: 0, tenant: TENANT.into(), matchers, min_ms: i64::MIN, max_ms: i64::MAX };
+        let began = tokio::time::Instant::now();
+        nodes.nodes[1].delete_series(delete).await.unwrap();
+        until("every node has rewritten all blocks", || async {
+            nodes.nodes.iter().all(|node| node.merged().deleted == (BLOCKS * SERIES) as u64)
+        })
+        .await;
+        assert!(began.elapsed().as_secs() < BLOCKS as u64, "{:?} of virtual time", began.elapsed());
+        nodes.stop().await;
+    });
+}
+
 #[test]
 fn beyond_its_bytes_a_cluster_keeps_the_newest_blocks_in_every_shard() {
     virtual_time::run(async {

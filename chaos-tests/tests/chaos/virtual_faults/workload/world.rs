@@ -44,7 +44,7 @@ pub(super) fn text(error: impl std::fmt::Debug) -> String {
 
 impl World {
     pub(super) fn new(mut stage: Stage, seed: u64, features: Features, journal: Journal) -> Self {
-        // A removal rewrites one block at each tick of the compactor.
+        // A removal begins at a tick of the compactor.
         stage.quirk = "hasty-compactor";
         // The tier pauses for half a minute after a failure.
         stage.timeout = Duration::from_secs(120);
