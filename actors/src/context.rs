@@ -12,6 +12,7 @@ mod waiting;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -92,7 +93,26 @@ pub trait UsageNotes: Send + Sync {
 }
 
 /// The context that all services of a node hold.
-pub(crate) struct NodeContext {
+///
+/// Its parts lie behind a trait object to shorten the build. The compiler proves each future with a context to be `Send`,
+/// and would walk through the thousands of types in the parts each time. It caches no such proof in an `async_trait`.
+pub(crate) struct NodeContext(Box<dyn DerefMut<Target = Parts> + Send + Sync>);
+
+impl Deref for NodeContext {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
+}
+
+impl DerefMut for NodeContext {
+    fn deref_mut(&mut self) -> &mut Parts {
+        &mut self.0
+    }
+}
+
+pub(crate) struct Parts {
     pub(crate) config: ClusterConfig,
     pub(crate) identity: Mutex<Identity>,
     /// Set once the node knows its cluster.
@@ -165,7 +185,7 @@ impl NodeContext {
         book.link().limit_compression(config.memory_budget_bytes / 10);
         let budget = Arc::new(Budget::new(config.memory_budget_bytes));
         let disk = Arc::new(DiskGuard::new(&config.data_dir, &config.node_name, config.disk_reserve_bytes));
-        Self {
+        let parts = Parts {
             identity: Mutex::new(identity),
             multi: OnceLock::new(),
             peers: Arc::new(Peers::new(book.clone(), config.memory_budget_bytes)),
@@ -215,7 +235,8 @@ impl NodeContext {
             #[cfg(debug_assertions)]
             virtual_host: None,
             config,
-        }
+        };
+        Self(Box::new(Box::new(parts)))
     }
 
     /// Ends the process, or only this node in virtual time.
