@@ -6,11 +6,10 @@ import socket
 import time
 from collections.abc import Callable
 
-from tenant import Answer, Tenant, must, pods
+from tenant import WEBSOCKET, Answer, Tenant, must, pods
 from wire import label_fields
 
 SCAN = 'sum by (status) (count_over_time({app="shop"} | regexp `(?P<head>.*) path=(?P<path>.*) status=(?P<status>.*) at` [1h]))'
-WEBSOCKET = f"Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {'A' * 22}==\r\n"
 DAY_S = 86400
 # Alerts of one rule.
 STORM_PODS = 500
@@ -42,7 +41,7 @@ class BusyTenant(Tenant):
             ("lines for the tails", lambda: self.lines({"app": "burst"}, ["at Cart.add(Cart.java:12) " * 80] * 500), 3),
             ("series with ids", lambda: self.samples(b"%s%032x" % (request, next(ids)) for _ in steps), 1),
             *[("scans", lambda: self.get("/loki/api/v1/query", query=SCAN, nocache=1), 1)] * 3,
-            ("unread graphs", stalled(12, lambda: self.unread("/api/v1/query_range", "", **graph)), 5),
+            ("unread graphs", stalled(12, lambda: self.unread("/api/v1/query_range", None, **graph)), 5),
             ("spans with ids", lambda: self.spans(f"GET /orders/{next(ids)}" for _ in steps), 10),
         ]
 

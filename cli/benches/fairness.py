@@ -18,10 +18,9 @@ import tempfile
 import threading
 import time
 import urllib.request
-from collections.abc import Iterator
 
 from busy_tenant import BusyTenant, Client
-from servers import Failed, free_port, running, start_cluster, wait_ready
+from servers import Failed, start_alertmanager, start_cluster
 from tenant import Answer, Tenant, must, pods
 
 EXAMPLE = "example: fairness.py --node ./trine --alertmanager /usr/bin/prometheus-alertmanager"
@@ -57,9 +56,8 @@ def repeat(clients: list[Client], seconds: float, wait_s: float) -> int:
     return sum(outcome != "ok" for answers in seen.values() for _, outcome in answers)
 
 
-@contextlib.contextmanager
-def start_alertmanager(binary: str, work: pathlib.Path, notified: dict[str, float]) -> Iterator[str]:
-    """Yields the URL. Notes the time of the first notification of each pod that is down."""
+def start_pager(notified: dict[str, float]) -> dict[str, object]:
+    """Notes the time of the first notification of each pod that is down. Returns the configuration of an Alertmanager."""
 
     class Webhook(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
@@ -72,13 +70,7 @@ def start_alertmanager(binary: str, work: pathlib.Path, notified: dict[str, floa
     threading.Thread(target=server.serve_forever, daemon=True).start()
     down = {"matchers": ['alertname="Down"'], "receiver": "pager", "group_by": ["pod"], "group_wait": "0s"}
     pager = {"name": "pager", "webhook_configs": [{"url": f"http://127.0.0.1:{server.server_port}"}]}
-    config = {"route": {"receiver": "none", "group_by": ["alertname"], "routes": [down]}, "receivers": [{"name": "none"}, pager]}
-    (work / "alertmanager.yml").write_text(json.dumps(config))
-    address = f"127.0.0.1:{free_port()}"
-    command = [binary, f"--config.file={work}/alertmanager.yml", f"--storage.path={work}/alertmanager"]
-    with running([*command, f"--web.listen-address={address}", "--cluster.listen-address="], work / "alerts.log") as process:
-        wait_ready(process, f"http://{address}/-/ready")
-        yield f"http://{address}"
+    return {"route": {"receiver": "none", "group_by": ["alertname"], "routes": [down]}, "receivers": [{"name": "none"}, pager]}
 
 
 def probe_alertmanager(url: str, seconds: int, sent: dict[str, float]) -> None:
@@ -149,7 +141,7 @@ def main() -> None:
     notified: dict[str, float] = {}
     with contextlib.ExitStack() as stack:
         work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="trine-fairness-bench-")))
-        url = stack.enter_context(start_alertmanager(flags.alertmanager, work, notified))
+        url = stack.enter_context(start_alertmanager(flags.alertmanager, work, start_pager(notified)))
         settings = ["--memory-bytes=1GiB", f'--set=prometheus.alertmanagers=["{url}"]']
         nodes = stack.enter_context(start_cluster(flags.node, work, 3, *settings))
         small, busy = Tenant("small", list(nodes)), [BusyTenant(f"busy-{n}", list(nodes)) for n in range(flags.tenants)]

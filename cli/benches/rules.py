@@ -6,7 +6,6 @@ The CPU time is that of the whole process.
 """
 
 import argparse
-import contextlib
 import dataclasses
 import json
 import pathlib
@@ -18,10 +17,9 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Iterator
 
 from kube_series import Cluster
-from servers import OPENER, Failed, Process, free_port, running, start_node, wait_ready
+from servers import OPENER, Failed, Process, start_node, start_prometheus
 from wire import field, label_fields, snappy, varint
 
 EXAMPLE = "example: rules.py --node ./trine --prometheus ./prometheus kube-prometheus/manifests/*Rule.yaml"
@@ -104,16 +102,6 @@ def measure(process: Process, url: str, config: pathlib.Path, cluster: Cluster, 
         "alerts": sum(len(rule.get("alerts") or []) for rule in rules),
     }
     return Figures(rows, recorded)
-
-
-@contextlib.contextmanager
-def start_prometheus(binary: str, config: pathlib.Path) -> Iterator[tuple[Process, str]]:
-    http = f"127.0.0.1:{free_port()}"
-    command = [binary, f"--config.file={config}", f"--storage.tsdb.path={config.parent}/prometheus"]
-    command += [f"--web.listen-address={http}", "--web.enable-remote-write-receiver", "--web.enable-lifecycle"]
-    with running(command, config.parent / "prometheus.log") as process:
-        wait_ready(process, f"http://{http}/-/ready")
-        yield process, f"http://{http}"
 
 
 def parse_flags() -> argparse.Namespace:

@@ -2,6 +2,8 @@
 
 import contextlib
 import dataclasses
+import json
+import os
 import pathlib
 import re
 import socket
@@ -52,9 +54,9 @@ class Process:
 
 
 @contextlib.contextmanager
-def running(command: list[str], log: pathlib.Path) -> Iterator[Process]:
-    with log.open("w") as file:
-        popen = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+def running(command: list[str], log: pathlib.Path, **variables: str) -> Iterator[Process]:
+    with log.open("a") as file:
+        popen = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=os.environ | variables)
     try:
         yield Process(popen, log)
     finally:
@@ -68,12 +70,12 @@ def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
         return int(probe.getsockname()[1])
 
 
-def wait_ready(process: Process, url: str) -> None:
+def wait_ready(process: Process, url: str, opener: urllib.request.OpenerDirector = OPENER) -> None:
     end = time.monotonic() + START_TIMEOUT_S
     while True:
         process.check()
         try:
-            OPENER.open(url, timeout=START_TIMEOUT_S).close()
+            opener.open(url, timeout=START_TIMEOUT_S).close()
             return
         except OSError as error:
             if time.monotonic() > end:
@@ -81,19 +83,26 @@ def wait_ready(process: Process, url: str) -> None:
             time.sleep(0.1)
 
 
+def node_commands(binary: str, work: pathlib.Path, count: int) -> dict[int, tuple[list[str], pathlib.Path]]:
+    """Returns the command and the log of each node of a cluster, by its HTTP port."""
+    peers = [f"127.0.0.1:{free_port(socket.SOCK_DGRAM)}" for _ in range(count)]
+    nodes = {}
+    for number, gossip in enumerate(peers):
+        name, port = f"node{number or ''}", free_port()
+        command = [binary, "node", f"--node-name={name}", "--advertise=127.0.0.1", f"--data-dir={work / name}"]
+        command += [f"--http=127.0.0.1:{port}", f"--rpc=127.0.0.1:{free_port()}", f"--gossip={gossip}"]
+        command += [f"--bootstrap-expect={count}", *(f"--join={peer}" for peer in peers if peer != gossip)]
+        command += [f'--set=listen.{api}=""' for api in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"]]
+        nodes[port] = command, work / f"{name}.log"
+    return nodes
+
+
 @contextlib.contextmanager
 def start_cluster(binary: str, work: pathlib.Path, count: int, *flags: str) -> Iterator[dict[int, Process]]:
     """Starts Trine nodes. Yields them by their HTTP ports."""
-    peers = [f"127.0.0.1:{free_port(socket.SOCK_DGRAM)}" for _ in range(count)]
-    nodes = {}
     with contextlib.ExitStack() as stack:
-        for number, gossip in enumerate(peers):
-            name, port = f"node{number or ''}", free_port()
-            command = [binary, "node", f"--node-name={name}", "--advertise=127.0.0.1", f"--data-dir={work / name}"]
-            command += [f"--http=127.0.0.1:{port}", f"--rpc=127.0.0.1:{free_port()}", f"--gossip={gossip}"]
-            command += [f"--bootstrap-expect={count}", *(f"--join={peer}" for peer in peers if peer != gossip)]
-            command += [f'--set=listen.{api}=""' for api in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"]]
-            nodes[port] = stack.enter_context(running([*command, *flags], work / f"{name}.log"))
+        commands = node_commands(binary, work, count)
+        nodes = {port: stack.enter_context(running([*command, *flags], log)) for port, (command, log) in commands.items()}
         for port, process in nodes.items():
             wait_ready(process, f"http://127.0.0.1:{port}/ready")
         yield nodes
@@ -105,3 +114,24 @@ def start_node(binary: str, work: pathlib.Path, *flags: str) -> Iterator[tuple[P
     with start_cluster(binary, work, 1, *flags) as nodes:
         [(port, process)] = nodes.items()
         yield process, f"http://127.0.0.1:{port}"
+
+
+@contextlib.contextmanager
+def start_prometheus(binary: str, config: pathlib.Path) -> Iterator[tuple[Process, str]]:
+    http = f"127.0.0.1:{free_port()}"
+    command = [binary, f"--config.file={config}", f"--storage.tsdb.path={config.parent}/prometheus"]
+    command += [f"--web.listen-address={http}", "--web.enable-remote-write-receiver", "--web.enable-lifecycle"]
+    with running(command, config.parent / "prometheus.log") as process:
+        wait_ready(process, f"http://{http}/-/ready")
+        yield process, f"http://{http}"
+
+
+@contextlib.contextmanager
+def start_alertmanager(binary: str, work: pathlib.Path, config: dict[str, object]) -> Iterator[str]:
+    """Yields the URL."""
+    (work / "alertmanager.yml").write_text(json.dumps(config))
+    address = f"127.0.0.1:{free_port()}"
+    command = [binary, f"--config.file={work}/alertmanager.yml", f"--storage.path={work}/alertmanager"]
+    with running([*command, f"--web.listen-address={address}", "--cluster.listen-address="], work / "alerts.log") as process:
+        wait_ready(process, f"http://{address}/-/ready")
+        yield f"http://{address}"

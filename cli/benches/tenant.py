@@ -5,11 +5,12 @@ import http.client
 import itertools
 import json
 import socket
+import ssl
 import struct
 import time
 import urllib.parse
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, cast
 
 from servers import Failed
 from wire import field, label_fields, snappy, varint
@@ -17,6 +18,7 @@ from wire import field, label_fields, snappy, varint
 # The status and the body. The status is 0 for a broken connection.
 Answer = tuple[int, bytes]
 PROTOBUF = {"Content-Type": "application/x-protobuf"}
+WEBSOCKET = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": "A" * 22 + "=="}
 
 
 def must(answer: Answer) -> bytes:
@@ -33,14 +35,21 @@ def pods(name: str, numbers: Iterable[int]) -> list[bytes]:
 
 
 class Tenant:
-    def __init__(self, name: str, ports: list[int]) -> None:
+    def __init__(self, name: str, ports: list[int], tls: ssl.SSLContext | None = None, token: str = "") -> None:
         self.name = name
         self.ports = itertools.cycle(ports)
+        self.tls = tls
+        self.headers = {"X-Scope-OrgID": name} | ({"Authorization": f"Bearer {token}"} if token else {})
+
+    def connection(self) -> http.client.HTTPConnection:
+        if self.tls:
+            return http.client.HTTPSConnection("127.0.0.1", next(self.ports), timeout=150, context=self.tls)
+        return http.client.HTTPConnection("127.0.0.1", next(self.ports), timeout=150)
 
     def call(self, path: str, body: bytes | None = None, headers: dict[str, str] | None = None) -> Answer:
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", next(self.ports), timeout=150)) as connection:
+        with contextlib.closing(self.connection()) as connection:
             try:
-                connection.request("POST" if body else "GET", path, body, {"X-Scope-OrgID": self.name, **(headers or {})})
+                connection.request("POST" if body else "GET", path, body, self.headers | (headers or {}))
                 answer = connection.getresponse()
                 return answer.status, answer.read()
             except (OSError, http.client.HTTPException) as error:
@@ -52,12 +61,11 @@ class Tenant:
     def result(self, query: str, path: str = "/api/v1/query") -> Any:
         return json.loads(must(self.get(path, query=query)))["data"]["result"]
 
-    def unread(self, path: str, headers: str = "", **query: Any) -> socket.socket:
+    def unread(self, path: str, headers: dict[str, str] | None = None, **query: Any) -> socket.socket:
         """Sends a request, and leaves its answer in the socket."""
-        connection = socket.create_connection(("127.0.0.1", next(self.ports)))
-        target = f"{path}?{urllib.parse.urlencode(query)}"
-        connection.sendall(f"GET {target} HTTP/1.1\r\nHost: bench\r\nX-Scope-OrgID: {self.name}\r\n{headers}\r\n".encode())
-        return connection
+        connection = self.connection()
+        connection.request("GET", f"{path}?{urllib.parse.urlencode(query)}", headers=self.headers | (headers or {}))
+        return cast(socket.socket, connection.sock)
 
     def samples(self, series: Iterable[bytes], ages_s: Iterable[int] = (0,)) -> Answer:
         now_ms = time.time_ns() // 10**6
