@@ -64,12 +64,32 @@ need_binary() {
   export TRINE_BIN="$target/debug/trine"
 }
 
-need_corpora() {
-  TRINE_SHARED=$(realpath -m "${TRINE_SHARED:-../shared}")
+# Exports TRINE_SHARED as the absolute path of the outside corpora. It is empty if the caller has set it so, if it names an
+# empty folder, or if the default folder is missing. A folder with only a part of them is a mistake.
+find_corpora() {
+  local part folder=${TRINE_SHARED-../shared}
+  if [[ -z $folder || ! -v TRINE_SHARED && ! -e $folder || -d $folder && -z $(ls -A "$folder") ]]; then
+    echo "note: there are no outside corpora, so some tests are left out or use made-up data; the end lists them" >&2
+    export TRINE_SHARED=''
+    return
+  fi
+  TRINE_SHARED=$(realpath -m "$folder")
   export TRINE_SHARED
-  local part
   for part in compat conformance data; do
     [ -d "$TRINE_SHARED/$part" ] || fail "$TRINE_SHARED/$part is missing; set TRINE_SHARED to the folder with the outside corpora.
-They are not part of the repository. Without them, run \`cargo test\` and \`.ci/tier all\`."
+To run without them, set TRINE_SHARED to an empty value."
   done
+}
+
+# Tests note in this file which corpora they lacked. The outermost script prints the notes.
+collect_left_out() {
+  export TRINE_LEFT_OUT=${TRINE_LEFT_OUT:-$target/left-out-$$.txt}
+  mkdir -p "$target"
+}
+
+print_left_out() {
+  if [[ $TRINE_LEFT_OUT != */left-out-$$.txt || ! -s $TRINE_LEFT_OUT ]]; then return; fi
+  echo "== without the outside corpora"
+  sort -u "$TRINE_LEFT_OUT" | sed 's/^/    /'
+  rm "$TRINE_LEFT_OUT"
 }

@@ -18,6 +18,7 @@ function licences(inputs) {
     if (!LICENCES_ALLOWED.includes(license)) throw new Error(`${name} has the licence ${license}; use another package`);
     const files = readdirSync(join(project, folder)).filter((file) => /^(licen[cs]e|notice)/i.test(file));
     const contents = files.sort().map((file) => readFileSync(join(project, folder, file), 'utf8').trim());
+    if (files.length === 0) contents.push('The package has no licence file. The standard text of its licence applies.');
     return [`== ${name} ${version} (${license})`, ...contents].join('\n\n');
   });
   return `${texts.join('\n\n')}\n`;

@@ -11,6 +11,8 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     cargo rustc --locked --profile shipped -p trine --bin trine -- -C target-feature=+crt-static \
     && install -D target/shipped/trine /image/usr/local/bin/trine \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+    && deploy/licences /tmp "$(dpkg --print-architecture)" \
+    && install -D -m 644 /tmp/licences.txt /image/usr/share/doc/trine/licences.txt \
     && install -d -o 10001 -g 10001 /image/var/lib/trine
 
 FROM scratch

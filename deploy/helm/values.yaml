@@ -12,9 +12,9 @@ replicaCount: 3
 clusterDomain: cluster.local
 
 image:
-  # Trine has no public registry. Load the image of the release into your machines, or push it to a registry of your own.
+  # Without a registry, load the image of the release into your machines.
   repository: trine
-  # Host that stands before the repository.
+  # Host and path that stand before the repository. A published chart names the registry that it came from.
   registry: ""
   # Empty: the version of the chart.
   tag: ""

@@ -5,6 +5,7 @@ import os
 import pathlib
 import ssl
 import stat
+import tempfile
 import time
 import urllib.parse
 import urllib.request
@@ -15,9 +16,14 @@ if not os.environ.get("TRINE_TEST_ISOLATED"):
     raise SystemExit("these tests mount file systems and open ports, so run them with .ci/release")
 
 FOLDER = pathlib.Path(os.environ["TRINE_RELEASE"])
-[BINARY] = FOLDER.glob("trine-*-linux-*")
-[IMAGE] = FOLDER.glob("trine-*-image-*.tar")
-[PACKAGE] = FOLDER.glob("trine_*.deb")
+# `.ci/release` lets the chart name this registry.
+REGISTRY = os.environ["TRINE_REGISTRY"]
+ARCHITECTURES = sorted(path.stem.rpartition("_")[2] for path in FOLDER.glob("trine_*.deb"))
+NATIVE = run("dpkg", "--print-architecture").strip()
+BINARY = FOLDER / f"trine-{VERSION}-linux-{NATIVE}"
+IMAGE = FOLDER / f"trine-{VERSION}-image-{NATIVE}.tar"
+PACKAGE = FOLDER / f"trine_{VERSION}_{NATIVE}.deb"
+LICENCES = FOLDER / f"trine-{VERSION}-licences.txt"
 PACKED_CHART = FOLDER / f"trine-{VERSION}.tgz"
 EXAMPLES = FOLDER / f"trine-{VERSION}-deploy.tar.gz"
 
@@ -53,3 +59,23 @@ def find(url: str, line: str, headers: dict[str, str] | None = None, selector: s
     answer = request(f"{url}/loki/api/v1/query_range?{urllib.parse.urlencode({'query': selector})}", headers=headers)
     if line not in answer:
         raise Failed(f"{line} is not in {answer[:500]}")
+
+
+def certificate(name: str) -> dict[str, str]:
+    with tempfile.TemporaryDirectory() as folder:
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key"]
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            *key,
+            "-subj",
+            "/CN=test",
+            "-addext",
+            f"subjectAltName=DNS:{name}",
+            "-out",
+            "tls.crt",
+            cwd=folder,
+        )
+        files = {path.name: path.read_text() for path in pathlib.Path(folder).iterdir()}
+    return files | {"ca.crt": files["tls.crt"]}

@@ -5,37 +5,16 @@ import json
 import os
 import pathlib
 import re
-import tempfile
 import unittest
 import urllib.error
 
 import kubelet
 from common import DEPLOY, Failed, Object, documents, eventually, named, run
 from helm import NAMESPACE, matrix, render
-from release import find, push, request
+from release import certificate, find, push, request
 from runtime import Container, dns
 
 TOKEN = "a-first-token-of-the-test"
-
-
-def certificate(name: str) -> dict[str, str]:
-    with tempfile.TemporaryDirectory() as folder:
-        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key"]
-        run(
-            "openssl",
-            "req",
-            "-x509",
-            *key,
-            "-subj",
-            "/CN=test",
-            "-addext",
-            f"subjectAltName=DNS:{name}",
-            "-out",
-            "tls.crt",
-            cwd=folder,
-        )
-        files = {path.name: path.read_text() for path in pathlib.Path(folder).iterdir()}
-    return files | {"ca.crt": files["tls.crt"]}
 
 
 def find_setting(url: str, headers: dict[str, str], name: str, value: str) -> None:

@@ -11,7 +11,7 @@ import unittest
 
 from common import DEPLOY, ROOT, VERSION, Failed, run
 from helm import VERSIONS, render
-from release import BINARY, EXAMPLES, FOLDER, IMAGE, PACKAGE, PACKED_CHART
+from release import ARCHITECTURES, BINARY, EXAMPLES, FOLDER, IMAGE, LICENCES, PACKED_CHART, REGISTRY
 
 
 def member(archive: tarfile.TarFile, name: str) -> bytes:
@@ -34,9 +34,12 @@ class Files(unittest.TestCase):
         ]
         text = "".join(page.read_text() for page in pages)
         names = set(re.findall(r"\btrine[-_]\d+\.\d+\.\d+[-_.\w]*\w", text))
-        self.assertEqual(names, {path.name.replace("arm64", "amd64") for path in FOLDER.glob("trine*")})
+        self.assertEqual(
+            {name.replace("arm64", "amd64") for name in names},
+            {path.name.replace("arm64", "amd64") for path in FOLDER.glob("trine*")},
+        )
 
-    def test_the_image_has_only_the_binary_and_certificates(self) -> None:
+    def test_the_image_has_only_the_binary_its_licences_and_certificates(self) -> None:
         with tarfile.open(IMAGE) as archive:
             [image] = json.loads(member(archive, "manifest.json"))
             config = json.loads(member(archive, image["Config"]))
@@ -50,15 +53,17 @@ class Files(unittest.TestCase):
             )
             with tarfile.open(file.name) as files:
                 self.assertEqual(
-                    [m.name for m in files if not m.isdir()], ["etc/ssl/certs/ca-certificates.crt", "usr/local/bin/trine"]
+                    [m.name for m in files if not m.isdir()],
+                    ["etc/ssl/certs/ca-certificates.crt", "usr/local/bin/trine", "usr/share/doc/trine/licences.txt"],
                 )
+                self.assertTrue(member(files, "usr/share/doc/trine/licences.txt") == LICENCES.read_bytes())
                 self.assertEqual([(m.name, m.uid) for m in files if m.uid != 0], [("var/lib/trine", 10001)])
                 self.assertTrue(member(files, "usr/local/bin/trine") == BINARY.read_bytes())
         self.assertLessEqual({"9090/tcp", "7071/udp", "1514/udp"}, set(config["config"]["ExposedPorts"]))
 
     def test_the_packed_chart_renders_like_its_folder(self) -> None:
         for version in VERSIONS:
-            self.assertEqual(render({}, version, PACKED_CHART), render({}, version))
+            self.assertEqual(render({}, version, PACKED_CHART), render({"image": {"registry": REGISTRY}}, version))
 
     def test_the_examples_have_each_file_that_a_start_page_needs(self) -> None:
         text = "".join(page.read_text() for page in ROOT.glob("docs/start/*.md"))
@@ -68,16 +73,43 @@ class Files(unittest.TestCase):
             self.assertEqual(needed - set(archive.getnames()), set())
 
     def test_lintian_reports_nothing(self) -> None:
-        self.assertEqual(run("lintian", "--allow-root", "--no-cfg", "--fail-on", "error,warning", PACKAGE), "")
+        self.assertEqual(run("lintian", "--allow-root", "--no-cfg", "--fail-on", "error,warning", *FOLDER.glob("*.deb")), "")
 
-    def test_a_wrong_binary_is_refused(self) -> None:
+    def test_each_archive_has_its_licences(self) -> None:
+        for architecture in ARCHITECTURES:
+            binary = FOLDER / f"trine-{VERSION}-linux-{architecture}"
+            with tarfile.open(f"{binary}.tar.gz") as archive:
+                for name, file in {"LICENSE": ROOT / "LICENSE", "licences.txt": LICENCES, "trine": binary}.items():
+                    self.assertTrue(member(archive, f"trine-{VERSION}/{name}") == file.read_bytes(), name)
+        for file, name in {PACKED_CHART: "trine/LICENSE", EXAMPLES: "deploy/LICENSE"}.items():
+            with tarfile.open(file) as archive:
+                self.assertEqual(member(archive, name), (ROOT / "LICENSE").read_bytes())
+
+    def test_each_crate_in_the_binary_is_a_component_with_a_licence(self) -> None:
+        components = json.loads((FOLDER / f"trine-{VERSION}-components.json").read_text())["components"]
+        named = {f"{one['name']}-{one['version']}" for one in components}
+        # Messages of panics have the path of their crate, so this does not rely on Cargo's tree.
+        paths = re.findall(rb"/registry/src/[^/]+/([\w.+-]+)/src/", BINARY.read_bytes())
+        self.assertGreater(len(set(paths)), 100)
+        self.assertEqual({path.decode() for path in paths} - named, set())
+        sections = dict(re.findall(r"(?ms)^== (\S+ \S+) [^\n]*\n(.*?)(?=^== |\Z)", LICENCES.read_text()))
+        for one in components:
+            section = "The GNU" if one["purl"].startswith("pkg:deb/") else f"{one['name']} {one['version']}"
+            self.assertRegex(sections[section], "(?i)licen[cs]e|permission|copyright|same text", section)
+        self.assertIn("GNU LESSER GENERAL PUBLIC LICENSE", sections["The GNU"])
+        self.assertEqual({one["purl"].split("/")[0] for one in components}, {"pkg:cargo", "pkg:npm", "pkg:deb"})
+
+    def test_wrong_arguments_are_refused(self) -> None:
         cases = [
-            ("/bin/true", "needs shared libraries"),
-            (DEPLOY / "release", "not a Linux binary"),
-            (FOLDER / "none", "not a program"),
+            ("--binary", "/bin/true", "needs shared libraries"),
+            ("--binary", DEPLOY / "release", "not a Linux binary"),
+            ("--binary", FOLDER / "none", "not a program"),
+            ("--architecture", "riscv64", "name amd64 or arm64"),
+            ("--registry", "Registry.example/Team", "lower case"),
+            ("--tag", "v0.0.1", f"tag it as v{VERSION}"),
         ]
-        for binary, reason in cases:
+        for flag, value, reason in cases:
             with tempfile.TemporaryDirectory() as out:
                 with self.assertRaisesRegex(Failed, f"error: .*{reason}"):
-                    run(DEPLOY / "release", "--binary", binary, "--out", out)
+                    run(DEPLOY / "release", flag, value, "--out", out)
                 self.assertEqual(list(pathlib.Path(out).iterdir()), [])

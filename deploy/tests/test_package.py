@@ -10,7 +10,7 @@ import unittest
 from collections.abc import Iterator
 
 from common import DEPLOY, VERSION, eventually, run
-from release import BINARY, PACKAGE, find, mount_system, push, request
+from release import BINARY, LICENCES, NATIVE, PACKAGE, find, mount_system, push, request
 
 URL = "http://127.0.0.1:9090"
 UNIT = "/lib/systemd/system/trine.service"
@@ -69,10 +69,11 @@ class Package(unittest.TestCase):
         self.assertLessEqual(float(exposure), 3, rating)
         self.assertIn("/trine.1", self.inside("man", "--where", "trine"))
         self.assertIn("trine", self.inside("bash", "-c", ". /usr/share/bash-completion/completions/trine && complete -p trine"))
+        self.assertTrue(self.inside("zcat", "/usr/share/doc/trine/licences.txt.gz") == LICENCES.read_text())
         self.assertEqual(self.inside("trine", "--version"), f"trine {VERSION}\n")
 
     def test_data_and_settings_outlive_upgrade_and_removal(self) -> None:
-        older = [BINARY, f"{VERSION}~1", run("dpkg", "--print-architecture").strip(), 0, self.root / "run/older.deb"]
+        older = [BINARY, LICENCES, f"{VERSION}~1", NATIVE, 0, self.root / "run/older.deb"]
         run(DEPLOY / "debian/package", *older, env=os.environ | {"SOURCE_DATE_EPOCH": "1"})
         run("cp", PACKAGE, self.root / "run/trine.deb")
         self.assertIn("systemctl enable --now trine", self.dpkg("--install", "/run/older.deb"))

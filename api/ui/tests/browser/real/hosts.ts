@@ -1,7 +1,6 @@
 // The page of hosts and pods, and Home, on real data.
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { address, button, card, link, looksRight, parameter, rows, sees, seesCurve, visit } from '../support/browser';
@@ -20,10 +19,10 @@ import {
   scraped,
 } from '../support/fleet';
 import { until } from '../support/nodes';
+import { outside } from '../support/outside';
 import type { Real } from '../support/real';
 import { type Labels, remoteWrite, type Series, samplesOfPage } from '../support/remote-write';
 
-const RECORDING = join(process.env.TRINE_SHARED ?? '../shared', 'data/node_exporter.prom');
 const MARKUP = '<img src=x onerror=alert(1)>';
 const SIZES: Record<string, number> = { '': 1, '%': 0.01, B: 1, KiB: 1024, MiB: MIB, GiB: GIB, TiB: 1024 * GIB };
 
@@ -86,8 +85,8 @@ function gaugesOf(page: Sample[]): { memory: number; disk: number; mount: string
   return { memory: 1 - value('memory_MemAvailable_bytes') / value('memory_MemTotal_bytes'), ...disks[0] };
 }
 
-async function checkRecording(real: Real): Promise<void> {
-  const scrapes = readFileSync(RECORDING, 'utf8')
+async function checkRecording(real: Real, recording: string): Promise<void> {
+  const scrapes = readFileSync(recording, 'utf8')
     .split(/^# scrape \d+ at /m)
     .slice(1)
     .map((text) => ({ timeMs: Date.parse(text.slice(0, 24)), page: samplesOfPage(text) }));
@@ -455,8 +454,10 @@ async function checkFewSignals(real: Real): Promise<void> {
 }
 
 export function realHostsTests(real: Real): void {
-  const skip = !existsSync(RECORDING) && !process.env.TRINE_NO_SKIP && `${RECORDING} is missing; set TRINE_SHARED`;
-  it("shows a host with the figures of the node exporter's recorded scrapes", { skip }, () => checkRecording(real));
+  const recording = outside('data/node_exporter.prom', 'left out the recorded scrapes in the browser');
+  if (recording) {
+    it("shows a host with the figures of the node exporter's recorded scrapes", () => checkRecording(real, recording));
+  }
   it('leads from Home to the fullest disk, and alerts on it', () => checkFullestDisk(real));
   it('lists each host of three sources once, with its true figures and graphs', () => checkHosts(real));
   it('lists each pod once with its true figures, and leads to its events, logs, traces and host', () =>

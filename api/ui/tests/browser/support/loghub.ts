@@ -1,7 +1,8 @@
 // Eight of loghub's files, and an agent that reads them.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { BINARY, Program, scratch } from './nodes';
+import { outside } from './outside';
 
 /** Only Proxifier's lines end without a carriage return. */
 const JOBS = ['Apache', 'BGL', 'HDFS', 'Hadoop', 'Linux', 'OpenSSH', 'Proxifier', 'Zookeeper'];
@@ -17,14 +18,10 @@ function madeUpFile(job: string): string {
   return path;
 }
 
-/** Returns the paths of the files. Without the corpora, they are made up, unless TRINE_SHARED asks for the corpora. */
+/** Returns the paths of the files. Without the corpora, they are made up. */
 export function loghubFiles(): string[] {
-  const shared = process.env.TRINE_SHARED;
-  const folder = resolve(shared ?? '../shared', 'data/loghub');
-  if (shared !== '' && existsSync(folder)) return JOBS.map((job) => join(folder, `${job}_2k.log`));
-  if (shared) throw new Error(`${folder} does not exist; set TRINE_SHARED to the folder with the corpora`);
-  console.error('note: the corpora are missing, so made-up files take the place of those of loghub');
-  return JOBS.map(madeUpFile);
+  const folder = outside('data/loghub', 'used made-up logs in the browser');
+  return JOBS.map((job) => (folder ? join(folder, `${job}_2k.log`) : madeUpFile(job)));
 }
 
 /** Returns the label `job` of a file's lines, such as `Apache`. */
