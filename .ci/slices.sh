@@ -7,7 +7,7 @@ SLICES_UNTIL_S=$((45 * 60))
 # The sound rows of the record: slice, commit, result, Unix time, seconds. The latest run is last, whatever the clock says.
 slice_record() {
   if [ -z "${TRINE_CACHE:-}" ]; then return; fi
-  grep -saxE 'slice-[0-9]+ [0-9a-f]+(-dirty)? (passed|failed) [1-9][0-9]* [0-9]+' "$TRINE_CACHE/slices.txt" || true
+  grep -saxE 'slice-[0-9]+ [0-9a-f]+(-dirty)? (passed|partial|failed) [1-9][0-9]* [0-9]+' "$TRINE_CACHE/slices.txt" || true
 }
 
 # note_slice SLICE RESULT SECONDS
@@ -33,12 +33,17 @@ slices_in_turn() {
     sort -k1,1n -k2,2n | cut -d' ' -f3
 }
 
+# Without the outside corpora, a slice may leave tests out.
+best_result() {
+  if [ -n "${TRINE_SHARED-default}" ]; then echo passed; else echo partial; fi
+}
+
 # run_slice SLICE COMMAND…: the slice counts as failed until it has passed, so one that hangs also comes first next time.
 run_slice() {
   local since=$SECONDS
   note_slice "$1" failed 0
   step "$1" 330 "${@:2}" "$1"
-  note_slice "$1" passed $((SECONDS - since))
+  note_slice "$1" "$(best_result)" $((SECONDS - since))
 }
 
 # run_slices COMMAND…: runs at least one slice, and more while there is time.
@@ -55,7 +60,7 @@ run_slices() {
 has_passed_here() {
   local commit result paths=(':!*.md' ':!docs')
   if grep -qE "^$1 +manual:" chaos-tests/tiers.txt; then paths=(.); fi
-  read -r _ commit result _ < <(slice_record | grep "^$1 ") && [ "$result" = passed ] &&
+  read -r _ commit result _ < <(slice_record | grep "^$1 ") && [[ $result = passed || $result = "$(best_result)" ]] &&
     git diff --quiet "$commit" -- "${paths[@]}" 2>/dev/null
 }
 

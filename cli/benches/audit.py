@@ -61,9 +61,13 @@ class Audit:
     def kept(self) -> int:
         """Only the copies may be left, once the originals have expired."""
         times = {"start": self.start_s, "end": self.end_s, "limit": 1000}
+        spans = Tally()
         # A search of traces includes the whole last second.
-        traces = len(self.ask("/api/search", None, q="{}", **times | {"end": self.end_s - 1}).get("traces", []))
-        self.compare("kept traces", Tally(traces, traces), "kept traces")
+        for trace in self.ask("/api/search", None, q="{}", **times | {"end": self.end_s - 1}).get("traces", []):
+            for resource in self.ask(f"/api/v2/traces/{trace['traceID']}")["trace"]["resourceSpans"]:
+                for span in (span for scope in resource["scopeSpans"] for span in scope["spans"]):
+                    spans.add(int(span["attributes"][0]["value"]["intValue"]))
+        self.compare("kept spans", spans, "kept spans")
         lines = Tally()
         for stream in self.ask("/loki/api/v1/query_range", None, query='{job="pods"}', **times)["data"]["result"]:
             for value in stream["values"]:

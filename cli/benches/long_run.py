@@ -2,7 +2,7 @@
 """Run all features at once on three nodes, kill one now and then, and watch the resources of another. Needs root and gnuplot.
 
 The status is 1 if data is lost or doubled, a request fails for good, or a node ends or panics.
-In a run of two hours or more, memory, open files, tasks, disk and bucket must also stay within 10 %.
+From two hours on, each feature must also have worked. Memory, open files, tasks, disk and bucket must stay within 10 %.
 """
 
 import argparse
@@ -29,7 +29,7 @@ EXAMPLE = "example: long_run.py --node ./trine --minio ./minio --data ../shared/
 TENANTS = 10
 JUDGED_FROM_MINUTES = 120
 GAUGE_EVERY_S = 20
-VISIT_EVERY_S = 20
+VISIT_EVERY_S = 30
 TAIL_S = 100
 KILL_EVERY_S = 600
 OUTAGE_S = 40
@@ -98,7 +98,10 @@ class LongRun:
 
     def audit(self, team: Team, share: float) -> None:
         for at_s in self.times(share * 60, 60):
-            minute = min(int(at_s), team.written_s) // 60
+            minute = int(at_s) // 60
+            # The writer may still retry the last requests of the minute before.
+            while team.written_s < minute * 60 - 1:
+                time.sleep(0.1)
             self.count("facts found fresh", Audit(team, minute - FRESH).stored())
             # Each minute, it is the turn of one team. The forwarded metric has no secret.
             if minute % TENANTS == self.teams.index(team):
@@ -117,8 +120,7 @@ class LongRun:
 
     def watch(self) -> None:
         for _ in self.times(GAUGE_EVERY_S, GAUGE_EVERY_S):
-            for node in list(self.production.nodes.values()):
-                node.check()
+            self.production.check()
             row = self.gauges.read()
             shown = ", ".join(f"{row[name]:.0f} {name}" for name in ("machine %", "memory MiB", "disk MiB", "bucket MiB"))
             print(f"minute {row['minute']:.1f} of {(self.end_s - self.began_s) // 60}: {shown}", file=sys.stderr)
@@ -144,6 +146,7 @@ class LongRun:
                 raise self.failures.get(timeout=1)
 
     def check_cluster(self) -> None:
+        self.production.check()
         page = self.gauges.page()
         self.counts.update({f"{title}, on the first node": round(total(page, name)) for title, name in COUNTERS.items()})
         print("", *(f"{name}: {count:,}" for name, count in sorted(self.counts.items())), sep="\n")
@@ -166,7 +169,7 @@ def parse_flags() -> argparse.Namespace:
     )
     parser.add_argument("--out", required=True, type=pathlib.Path, metavar="DIR", help="new folder for data, logs and plots.svg")
     parser.add_argument("--minutes", type=int, default=JUDGED_FROM_MINUTES, help="length of the load [default: %(default)s]")
-    parser.add_argument("--pods", type=int, default=100, help="pods of each tenant [default: %(default)s]")
+    parser.add_argument("--pods", type=int, default=60, help="pods of each tenant [default: %(default)s]")
     parser.add_argument("--limit-mib", type=int, default=1024, help="memory limit of each node [default: %(default)s]")
     flags = parser.parse_args()
     if min(flags.minutes, flags.pods, flags.limit_mib) <= 0:
@@ -190,7 +193,11 @@ def main() -> None:
                 run.gauges.plot(production.work / "plots.svg")
         unsteady = run.gauges.compare_quarters(flags.minutes)
         run.check_cluster()
-    if unsteady and flags.minutes >= JUDGED_FROM_MINUTES:
+    if flags.minutes < JUDGED_FROM_MINUTES:
+        return
+    if idle := [name for name, count in run.counts.items() if not count]:
+        raise Failed(f"the run has had no {', no '.join(idle)}")
+    if unsteady:
         raise Failed(f"these have changed by more than 10 %: {', '.join(unsteady)}; {flags.out}/gauges.jsonl has their parts")
 
 

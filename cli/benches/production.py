@@ -7,6 +7,7 @@ import pathlib
 import secrets
 import ssl
 import subprocess
+import threading
 import time
 import urllib.request
 
@@ -45,6 +46,7 @@ class Production:
     def __init__(self, stack: contextlib.ExitStack, work: pathlib.Path, binary: str) -> None:
         self.stack, self.work, self.binary = stack, work, binary
         self.nodes: dict[int, Process] = {}
+        self.killing = threading.Lock()
         self.commands = node_commands(binary, work, 3)
         self.ports = list(self.commands)
         self.bucket = work / "minio" / "telemetry"
@@ -125,9 +127,15 @@ class Production:
         for port in ports:
             wait_ready(self.nodes[port], f"https://127.0.0.1:{port}/ready", opener)
 
+    def check(self) -> None:
+        with self.killing:
+            for node in list(self.nodes.values()):
+                node.check()
+
     def kill_and_start(self, port: int, outage_s: int) -> float:
         """Returns the seconds from the new start until the node is ready."""
-        node = self.nodes.pop(port)
+        with self.killing:
+            node = self.nodes.pop(port)
         node.check()
         node.popen.kill()
         node.popen.wait()

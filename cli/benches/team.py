@@ -130,8 +130,8 @@ class Team:
             for trace in traces:
                 number = self.random.getrandbits(24)
                 book["secret spans" if trace % RARE == 1 else "spans"].add(number)
-                if trace % RARE == 0 and depth == 0:
-                    book["kept traces"].add(1)
+                if trace % RARE == 0:
+                    book["kept spans"].add(number)
                 span = field(1, trace.to_bytes(16, "big")) + field(2, struct.pack("<Q", depth + 1))
                 span += field(4, struct.pack("<Q", depth)) if depth else b""
                 span += field(5, b"GET /page/%d" % (trace % 7)) + bytes([0x30, 2 + depth % 2])

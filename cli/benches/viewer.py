@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from servers import Failed
 from team import SERVICES, Team
 from tenant import WEBSOCKET, Answer
 
@@ -61,6 +62,9 @@ def tail(team: Team, until_s: float) -> int:
     # The node may be dead, or be killed meanwhile.
     with contextlib.suppress(OSError), team.tenant.unread("/loki/api/v1/tail", WEBSOCKET, query=query) as connection:
         connection.settimeout(10)
+        # A node that starts answers 503.
+        if (status := connection.recv(12)[9:]) not in (b"101", b"503", b""):
+            raise Failed(f"a tail has the status {status.decode()}")
         while time.time() < until_s and (received := connection.recv(1 << 16)):
             lines += received.count(b" trace_id=")
     return lines

@@ -18,7 +18,6 @@ TIMEOUT_S = 1800
 PORT = 28100
 
 
-@unittest.skipUnless(SHARED, "the data of the releases is in the outside corpora")
 class Arm64(unittest.TestCase):
     def setUp(self) -> None:
         self.work = pathlib.Path(tempfile.mkdtemp())
@@ -28,6 +27,10 @@ class Arm64(unittest.TestCase):
         self.emulated.chmod(0o755)
 
     def test_it_has_the_data_and_the_interfaces_of_each_release(self) -> None:
+        if not SHARED:
+            with open(os.environ["TRINE_LEFT_OUT"], "a") as notes:
+                print("compat: left out the data of the releases on arm64", file=notes)
+            self.skipTest("the data of the releases is in the outside corpora")
         releases = [binary.parent for binary in COMPAT.glob("*/trine.zst")]
         self.assertGreaterEqual(len(releases), 3)
         for release in releases:

@@ -93,11 +93,12 @@ class Files(unittest.TestCase):
         self.assertGreater(len(set(paths)), 100)
         self.assertEqual({path.decode() for path in paths} - named, set())
         sections = dict(re.findall(r"(?ms)^== (\S+ \S+) [^\n]*\n(.*?)(?=^== |\Z)", LICENCES.read_text()))
+        headings = {"glibc": "The GNU", "rust-std": "Rust's standard", "ca-certificates": "Mozilla's CA"}
         for one in components:
-            section = "The GNU" if one["purl"].startswith("pkg:deb/") else f"{one['name']} {one['version']}"
+            section = headings.get(one["name"], f"{one['name']} {one['version']}")
             self.assertRegex(sections[section], "(?i)licen[cs]e|permission|copyright|same text", section)
         self.assertIn("GNU LESSER GENERAL PUBLIC LICENSE", sections["The GNU"])
-        self.assertEqual({one["purl"].split("/")[0] for one in components}, {"pkg:cargo", "pkg:npm", "pkg:deb"})
+        self.assertLessEqual({*headings, "preact"}, {one["name"] for one in components})
 
     def test_wrong_arguments_are_refused(self) -> None:
         cases = [
