@@ -129,9 +129,7 @@ impl Cluster {
         (query, (start_ns, end_ns)): (String, (i64, i64)),
     ) -> Result<u64, LineDeleteError> {
         let made_ms = self.time_of_change().await?;
-        let meta = self.context.meta();
-        let table = meta.settings.as_ref().ok_or(meta::Error::Refused(crate::error::wire_text::Refusal::NoSettings))?;
-        let cancel_ms = table.rows.get(Some(tenant), Setting::LogsCancelPeriod);
+        let cancel_ms = self.agreed_settings().await?.rows.get(Some(tenant), Setting::LogsCancelPeriod);
         let (tenant, due_ms, state) = (tenant.to_owned(), made_ms.saturating_add(cancel_ms), LineDeleteState::Hiding);
         let request = LineDelete { id, tenant, query, start_ns, end_ns, made_ms, due_ms, state };
         self.change_line_delete(id, LineDeleteChange::Request(request)).await?;

@@ -342,9 +342,7 @@ impl Cluster {
     ) -> Result<Checked, OperationError> {
         self.check_level().await?;
         if matches!(wish, Wish::Restore(_)) {
-            // A script starts a cluster and restores at once, but a new cluster agrees on its settings only after a moment.
-            let has_settings = self.arrived(|meta| meta.settings.is_some()).await;
-            has_settings.map_err(|_| meta::Error::from(Refusal::NoSettings))?;
+            self.agreed_settings().await?;
         }
         let meta = self.context.meta();
         let is_repeated = options.id.as_ref().is_some_and(|id| meta.balance.find(id).is_some());

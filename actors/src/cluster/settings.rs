@@ -42,11 +42,16 @@ impl Cluster {
     /// The settings and their latest changes.
     pub async fn settings(&self) -> Result<SettingsTable, SettingsError> {
         let meta = self.context.meta();
-        match &meta.settings {
-            Some(table) => Ok(table.clone()),
-            None if meta.level == Level::FIRST => Err(unfinished(&self.context).await.into()),
-            None => Err(meta::Error::from(Refusal::NoSettings).into()),
+        if meta.settings.is_none() && meta.level == Level::FIRST {
+            return Err(unfinished(&self.context).await.into());
         }
+        Ok(self.agreed_settings().await?)
+    }
+
+    /// A script starts a cluster and uses it at once, but its nodes agree on the settings only a moment after they are ready.
+    pub(super) async fn agreed_settings(&self) -> Result<SettingsTable, meta::Error> {
+        self.arrived(|meta| meta.settings.is_some()).await.map_err(|_| Refusal::NoSettings)?;
+        Ok(self.context.meta().settings.clone().ok_or(Refusal::NoSettings)?)
     }
 
     /// Changes settings. A change that deletes data waits, and can be undone until it is in force.

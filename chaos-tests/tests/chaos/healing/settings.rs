@@ -110,7 +110,7 @@ async fn in_force_everywhere(nodes: &Nodes, kept_ms: i64) {
 fn settings_are_in_force_on_every_node_and_deletions_can_be_undone() {
     virtual_time::run(async {
         let mut nodes = Nodes::start_release(3, policy(), Retention::default(), "test+level.2").await;
-        until("the cluster has settings", || async { nodes.nodes[2].settings().await.is_ok() }).await;
+        nodes.nodes[2].settings().await.expect("a request right after the start waits for the settings");
         in_force_everywhere(&nodes, 0).await;
         let times = write_both(&nodes, 2 * HOUR_MS).await;
         let flushed = nodes.nodes[0].flush().await;

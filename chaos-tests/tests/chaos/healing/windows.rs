@@ -134,7 +134,6 @@ fn steady_writes_share_one_entry_for_each_shard_and_window() {
 fn with_a_max_wait_of_zero_steady_writes_do_not_wait() {
     run(async {
         let nodes = start().await;
-        until("the cluster has settings", || async { nodes.nodes[0].settings().await.is_ok() }).await;
         set(&nodes, 0, "write.max_wait", "0s").await;
         let is_off = || nodes.nodes.iter().all(|node| node.meta().setting(Setting::WriteMaxWait) == 0);
         until("each node knows the setting", || std::future::ready(is_off())).await;
