@@ -53,7 +53,7 @@ fn confirmations(nodes: &Nodes) -> u64 {
     nodes.nodes.iter().map(|node| node.confirmations_sent()).sum()
 }
 
-/// Starts many nodes with some series. Each node has learnt the leaders from one query.
+/// Starts many nodes with some series. Each node has learnt the leaders from queries.
 async fn start_many() -> Nodes {
     let nodes = Nodes::start_changed(MANY_NODES, MANY_SHARDS as u32, &|_| {}, None).await;
     nodes.wait_even_leaders().await;
@@ -62,7 +62,9 @@ async fn start_many() -> Nodes {
     }
     // The groups fall asleep, so no recent append vouches for a leader.
     sleep(Duration::from_secs(5)).await;
-    for (node, process) in nodes.nodes.iter().enumerate() {
+    // A node learns a leader only from a wrong guess. If it asks a node that has given its replica away, and then guesses
+    // right, it needs a second query.
+    for (node, process) in nodes.nodes.iter().enumerate().cycle().take(2 * MANY_NODES) {
         assert_eq!(count(&process.scatter(), node, LARGE).await.0, SERIES);
     }
     nodes
