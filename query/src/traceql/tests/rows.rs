@@ -27,6 +27,7 @@ pub(super) const TENANT: &str = "t";
 /// One node with some shards.
 pub(super) struct RowsCluster {
     pub(super) shards: Vec<Arc<ShardView>>,
+    helpers: usize,
 }
 
 impl RowsCluster {
@@ -50,12 +51,17 @@ impl RowsCluster {
             traces.heads.push(head.view());
             Arc::new(ShardView { shard: n as u32, traces, ..ShardView::default() })
         };
-        Self { shards: (0..count).map(shard).collect() }
+        Self { shards: (0..count).map(shard).collect(), helpers: 1 }
     }
 
     /// One shard with these rows.
     pub(super) fn of(traces: RowsView) -> Self {
-        Self { shards: vec![Arc::new(ShardView { traces, ..ShardView::default() })] }
+        Self { shards: vec![Arc::new(ShardView { traces, ..ShardView::default() })], helpers: 1 }
+    }
+
+    /// For tests that count reads: while one thread is paused in a granule, another reads any number of further ones.
+    pub(super) fn without_helpers(self) -> Self {
+        Self { helpers: 0, ..self }
     }
 }
 
@@ -98,7 +104,8 @@ pub(super) fn append(head: &mut RowsHead, position: u64, spans: &[&SpanRow]) {
 
 impl Scatter for RowsCluster {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
-        let limits = FragmentLimits::new(u64::MAX, ctx.deadline, ctx.memory.clone()).with_helpers(Helpers::new(1));
+        let limits = FragmentLimits::new(u64::MAX, ctx.deadline, ctx.memory.clone());
+        let limits = limits.with_helpers(Helpers::new(self.helpers));
         futures::stream::iter(fragment_items(&fragment, &ctx.tenant, &self.shards, &limits)).boxed()
     }
 }

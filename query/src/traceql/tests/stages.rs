@@ -259,15 +259,15 @@ fn a_search_reads_neither_older_spans_nor_more_than_its_limit_needs() {
     let span = |n: u8| SpanBuilder::new(n.wrapping_mul(77), 1, 0, "s").at(i64::from(n) * MINUTE_NS, 5).build();
     let spans: Vec<SpanRow> = (1..=250).map(span).collect();
     let config = HeadConfig { granule_rows_max: 10, ..HeadConfig::default() };
-    let node = scatter(views(&spans, &config).pop().unwrap().1);
+    let node: Arc<dyn Scatter> = Arc::new(RowsCluster::of(views(&spans, &config).pop().unwrap().1).without_helpers());
     for (from_minute, limit) in [(241, 1000), (0, 10)] {
         let query = SearchQuery::TraceQl("{ duration > 1ns }".to_owned());
         let request =
             SearchRequest { query, start_ns: from_minute * MINUTE_NS, end_ns: i64::MAX, limit, spans_per_set: 3 };
         let answer = block_on(search(&node, &context(), &request)).unwrap();
         assert_eq!(answer.traces.len(), 10);
-        // A helper may have begun the next granule.
-        assert!(answer.metrics.inspected_spans <= 20, "{:?}", answer.metrics);
+        // The ten spans lie in two granules.
+        assert_eq!(answer.metrics.inspected_spans, 12);
     }
 }
 
