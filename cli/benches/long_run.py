@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from audit import Audit
 from gauges import Gauges, total
@@ -62,6 +63,7 @@ class LongRun:
         self.counts: collections.Counter[str] = collections.Counter()
         self.counting = threading.Lock()
         self.failures: queue.Queue[Exception] = queue.Queue()
+        self.wrong_answers: list[Failed] = []
 
     def times(self, offset_s: float, every_s: int) -> Iterator[float]:
         """Yields each time of a schedule once it has come. A slow caller skips none."""
@@ -74,6 +76,15 @@ class LongRun:
     def count(self, name: str, number: int) -> None:
         with self.counting:
             self.counts[name] += number
+
+    @contextlib.contextmanager
+    def failing_later(self) -> Iterator[None]:
+        """After a wrong answer the run goes on, so that a person can look for the cause on the live cluster."""
+        try:
+            yield
+        except Failed as error:
+            self.wrong_answers.append(error)
+            print(f"error: {error}", file=sys.stderr)
 
     def timed(self, name: str, request: Callable[[], Answer]) -> None:
         began = time.monotonic()
@@ -90,11 +101,13 @@ class LongRun:
     def view(self, team: Team, share: float) -> None:
         for _ in self.times(share * VISIT_EVERY_S, VISIT_EVERY_S):
             for language, request in visit(team, self.dashboards):
-                self.timed(language, request)
+                with self.failing_later():
+                    self.timed(language, request)
 
     def follow(self, team: Team, share: float) -> None:
         for at_s in self.times(share * TAIL_S, TAIL_S):
-            self.count("lines in tails", tail(team, min(at_s + TAIL_S, self.end_s)))
+            with self.failing_later():
+                self.count("lines in tails", tail(team, min(at_s + TAIL_S, self.end_s)))
 
     def audit(self, team: Team, share: float) -> None:
         for at_s in self.times(share * 60, 60):
@@ -102,15 +115,18 @@ class LongRun:
             # The writer may still retry the last requests of the minute before.
             while team.written_s < minute * 60 - 1:
                 time.sleep(0.1)
-            self.count("facts found fresh", Audit(team, minute - FRESH).stored())
+            checks = {"facts found fresh": Audit(team, minute - FRESH).stored}
             # Each minute, it is the turn of one team. The forwarded metric has no secret.
             if minute % TENANTS == self.teams.index(team):
-                self.count("facts deleted", Audit(team, minute - FRESH).delete_secrets(self.production))
-            self.count("facts found cold", Audit(team, minute - COLD).stored())
+                checks["facts deleted"] = partial(Audit(team, minute - FRESH).delete_secrets, self.production)
+            checks["facts found cold"] = Audit(team, minute - COLD).stored
             if team.tenant.name == FORWARDED_TENANT:
-                self.count("samples found at the receiver", Audit(team, minute - FORWARDED).forwarded(self.receiver))
+                checks["samples found at the receiver"] = partial(Audit(team, minute - FORWARDED).forwarded, self.receiver)
             if team.lag_s:
-                self.count("traces and lines found kept", Audit(team, minute - KEPT).kept())
+                checks["spans and lines found kept"] = Audit(team, minute - KEPT).kept
+            for name, check in checks.items():
+                with self.failing_later():
+                    self.count(name, check())
 
     def kill(self) -> None:
         for port, _ in zip(itertools.cycle(self.production.ports[1:]), self.times(KILL_EVERY_S / 2, KILL_EVERY_S)):
@@ -193,6 +209,8 @@ def main() -> None:
                 run.gauges.plot(production.work / "plots.svg")
         unsteady = run.gauges.compare_quarters(flags.minutes)
         run.check_cluster()
+    if run.wrong_answers:
+        raise Failed(f"{len(run.wrong_answers)} answers were wrong. The first: {run.wrong_answers[0]}")
     if flags.minutes < JUDGED_FROM_MINUTES:
         return
     if idle := [name for name, count in run.counts.items() if not count]:
