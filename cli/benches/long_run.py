@@ -185,7 +185,7 @@ def parse_flags() -> argparse.Namespace:
     )
     parser.add_argument("--out", required=True, type=pathlib.Path, metavar="DIR", help="new folder for data, logs and plots.svg")
     parser.add_argument("--minutes", type=int, default=JUDGED_FROM_MINUTES, help="length of the load [default: %(default)s]")
-    parser.add_argument("--pods", type=int, default=60, help="pods of each tenant [default: %(default)s]")
+    parser.add_argument("--pods", type=int, default=25, help="pods of each tenant [default: %(default)s]")
     parser.add_argument("--limit-mib", type=int, default=1024, help="memory limit of each node [default: %(default)s]")
     flags = parser.parse_args()
     if min(flags.minutes, flags.pods, flags.limit_mib) <= 0:
