@@ -1,7 +1,8 @@
 //! The window of parts that were applied lately, so that a retry is recognised (P3).
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::BuildHasher;
 
-use hashbrown::HashMap;
+use hashbrown::{DefaultHashBuilder, HashTable};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::{Error, Reader, put_uvarint};
@@ -13,7 +14,8 @@ use crate::shard::PartOutcome;
 /// Counts of a remembered part; which conflicts there were is not remembered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Remembered {
-    /// Log index of the newest entry with the part.
+    digest: u128,
+    /// Log index of the entry with the part.
     index: u64,
     /// Time of its rows that came without one; 0 if there are none, or if it is not known.
     assigned_ns: i64,
@@ -26,9 +28,14 @@ struct Remembered {
 /// it is the same on every replica.
 #[derive(Clone, Debug, Default)]
 pub struct DedupWindow {
-    /// Digests in the order of their entries: (entry index, digest).
-    order: VecDeque<(u64, u128)>,
-    outcomes: HashMap<u128, Remembered>,
+    /// The parts in the order of their entries.
+    order: VecDeque<Remembered>,
+    /// The number of the first part in `order`. Numbers wrap around.
+    first: u32,
+    /// The number of each digest's newest part. Removals leave such a table up to four times as large as its content, and
+    /// manifests copy it, so it holds only numbers.
+    newest: HashTable<u32>,
+    hasher: DefaultHashBuilder,
     /// Log index of the last removal of data, by [`removal_key`]. From level 4 on.
     removals: BTreeMap<u64, u64>,
 }
@@ -56,7 +63,7 @@ impl DedupWindow {
             // The window has an entry's part once.
             r.index == index || !is_timed || assigned_ns.abs_diff(r.assigned_ns) <= Self::REPEATED_NS
         };
-        self.outcomes.get(&digest).filter(is_again).map(|r| PartOutcome {
+        self.find(digest).filter(is_again).map(|r| PartOutcome {
             over_limit: None,
             expired: None,
             accepted: r.accepted,
@@ -69,7 +76,7 @@ impl DedupWindow {
     /// Notes that the entry at `index` removes data of a tenant, or of any. Their earlier parts may lack facts from now on.
     pub(super) fn note_removal(&mut self, index: u64, signal: Signal, tenant: Option<&str>) {
         self.forget_old(index);
-        let oldest = self.order.front().map_or(index, |(oldest, _)| *oldest);
+        let oldest = self.order.front().map_or(index, |oldest| oldest.index);
         self.removals.retain(|_, removed_at| *removed_at > oldest);
         self.removals.insert(removal_key(signal, tenant), index);
     }
@@ -78,7 +85,7 @@ impl DedupWindow {
     ///
     /// That is the time of its first coming, so the rows that are still there keep their natural keys (P3).
     pub(super) fn time_to_restore(&self, part: &EntryPart<'_>) -> Option<i64> {
-        let known = self.outcomes.get(&part.digest)?;
+        let known = self.find(part.digest)?;
         let removed_at = |tenant| self.removals.get(&removal_key(part.signal, tenant));
         let is_removed = *removed_at(Some(part.tenant)).max(removed_at(None))? > known.index;
         // Level 1 has not kept the time.
@@ -89,21 +96,34 @@ impl DedupWindow {
     /// Remembers a part of the entry at `index` and forgets what falls out of the window.
     pub fn insert(&mut self, index: u64, digest: u128, assigned_ns: i64, outcome: &PartOutcome) {
         let PartOutcome { accepted, repeated, conflicts_count, .. } = *outcome;
-        self.outcomes.insert(digest, Remembered { index, assigned_ns, accepted, repeated, conflicts_count });
-        self.order.push_back((index, digest));
+        self.push(Remembered { digest, index, assigned_ns, accepted, repeated, conflicts_count });
         self.forget_old(index);
     }
 
+    fn find(&self, digest: u128) -> Option<&Remembered> {
+        let part = |number: &u32| &self.order[number.wrapping_sub(self.first) as usize];
+        self.newest.find(self.hasher.hash_one(digest), |number| part(number).digest == digest).map(part)
+    }
+
+    fn push(&mut self, part: Remembered) {
+        let number = self.first.wrapping_add(self.order.len() as u32);
+        self.order.push_back(part);
+        let digest = |number: &u32| self.order[number.wrapping_sub(self.first) as usize].digest;
+        let hash = |digest: u128| self.hasher.hash_one(digest);
+        self.newest.entry(hash(part.digest), |n| digest(n) == part.digest, |n| hash(digest(n))).insert(number);
+    }
+
     fn forget_old(&mut self, index: u64) {
-        while let Some(&(oldest, digest)) = self.order.front() {
-            if self.order.len() <= Self::PARTS_MAX && oldest.saturating_add(Self::ENTRIES_MAX) > index {
+        while let Some(oldest) = self.order.front() {
+            if self.order.len() <= Self::PARTS_MAX && oldest.index.saturating_add(Self::ENTRIES_MAX) > index {
                 break;
             }
-            self.order.pop_front();
             // The part may have come again as a new one.
-            if self.outcomes.get(&digest).is_some_and(|r| r.index == oldest) {
-                self.outcomes.remove(&digest);
+            if let Ok(entry) = self.newest.find_entry(self.hasher.hash_one(oldest.digest), |n| *n == self.first) {
+                entry.remove();
             }
+            self.order.pop_front();
+            self.first = self.first.wrapping_add(1);
         }
     }
 
@@ -119,10 +139,10 @@ impl DedupWindow {
     /// at the end. From level 4 on, the removals follow: `count (key(u64) index)*`.
     pub fn encode(&self, level: Level, out: &mut Vec<u8>) {
         put_uvarint(out, self.order.len() as u64);
-        for (index, digest) in &self.order {
-            let r = self.outcomes[digest];
-            put_uvarint(out, *index);
-            out.extend_from_slice(&digest.to_le_bytes());
+        for part in &self.order {
+            let r = self.find(part.digest).unwrap_or(part);
+            put_uvarint(out, part.index);
+            out.extend_from_slice(&part.digest.to_le_bytes());
             for v in [r.accepted, r.repeated, r.conflicts_count] {
                 put_uvarint(out, u64::from(v));
             }
@@ -153,9 +173,7 @@ impl DedupWindow {
             }
             let [accepted, repeated, conflicts_count] = counts;
             let assigned_ns = if level >= Level::SECOND { r.u64("assigned time")? as i64 } else { 0 };
-            let remembered = Remembered { index, assigned_ns, accepted, repeated, conflicts_count };
-            window.outcomes.insert(digest, remembered);
-            window.order.push_back((index, digest));
+            window.push(Remembered { digest, index, assigned_ns, accepted, repeated, conflicts_count });
         }
         if level >= Level::FOURTH {
             for _ in 0..r.count(9, "removals count")? {
@@ -206,11 +224,15 @@ mod tests {
     }
 
     #[test]
-    fn bounded_in_parts() {
-        let mut w = DedupWindow::default();
-        for i in 0..DedupWindow::PARTS_MAX as u128 + 10 {
-            w.insert(1, i, 0, &PartOutcome::default());
+    fn bounded_in_parts_and_bytes_while_the_numbers_wrap() {
+        const PARTS: u128 = DedupWindow::PARTS_MAX as u128;
+        let mut w = DedupWindow { first: u32::MAX - 19 * PARTS as u32 - 100, ..DedupWindow::default() };
+        for digest in 0..20 * PARTS {
+            w.insert(1, digest, 0, &PartOutcome::default());
         }
         assert_eq!(w.len(), DedupWindow::PARTS_MAX);
+        assert!((18 * PARTS..20 * PARTS).all(|digest| w.get(2, digest, 0).is_some() == (digest >= 19 * PARTS)));
+        let bytes = w.order.capacity() * size_of::<Remembered>() + w.newest.allocation_size();
+        assert!(bytes < 2 << 20, "{bytes}");
     }
 }
