@@ -3,6 +3,7 @@ import 'uplot/dist/uPlot.min.css';
 import './styles/base.css';
 import './styles/shell.css';
 import './styles/parts.css';
+import './styles/editor.css';
 import './styles/start.css';
 import './styles/metrics.css';
 import './styles/logs.css';

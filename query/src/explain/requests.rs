@@ -169,12 +169,7 @@ async fn span(
     if changed::effect(now, before).is_none() || (now.value() > before.value()) != change.has_begun {
         return Ok(None);
     }
-    let text = format!(
-        "{} of the {} traces of {operation} {verb}, against {} in the baseline",
-        words::percent(now),
-        now.whole,
-        words::percent(before)
-    );
+    let text = operation.share_text(verb, now, before);
     let finding = Finding {
         signal: Signal::Spans,
         probe: Probe::Origin,

@@ -56,12 +56,7 @@ async fn judge(ask: &Asker<'_>, scope: &Scope, operations: &Operations, troubles
     let Some(trouble) = troubles.iter().filter(is_of_subject).find(has_risen) else { return Ok(()) };
     let (Trouble { operation, verb, .. }, rows) = (trouble, trouble.rows());
     let Shares { now, before, counts } = ask.shares(&trouble.all, &rows, verb).await?;
-    let text = format!(
-        "{} of the {} traces of {operation} {verb}, against {} in the baseline",
-        words::percent(now),
-        now.whole,
-        words::percent(before)
-    );
+    let text = operation.share_text(verb, now, before);
     let change = Finding {
         signal: Signal::Spans,
         probe: Probe::Origin,

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::error::{Error, Result};
 use crate::explain::ask::Asker;
+use crate::explain::counts::Share;
 use crate::explain::report::{Label, Probe, Signal};
 use crate::explain::rows::{Rows, SERVICE, equals};
 use crate::explain::steps::{Labels, Steps, get, label, sum};
@@ -35,6 +36,12 @@ impl Operation {
     pub(in crate::explain) fn rows(&self) -> Rows {
         let name = self.name.as_ref().map(|name| equals("name", name));
         Rows::of_services(std::slice::from_ref(&self.service)).and(&name.unwrap_or_default())
+    }
+
+    /// Tells which share of its traces `verb` describes, now and before.
+    pub(in crate::explain) fn share_text(&self, verb: &str, now: Share, before: Share) -> String {
+        let (percent, percent_before) = (words::percent(now), words::percent(before));
+        format!("{percent} of the {} traces of {self} {verb}, against {percent_before} in the baseline", now.whole)
     }
 }
 

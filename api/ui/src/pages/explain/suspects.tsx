@@ -9,7 +9,7 @@ import { FindingView } from './finding';
 const STATES = {
   changed: ['bad', 'changed'],
   unchanged: ['good', 'no change'],
-  unknown: ['warn', 'cannot judge'],
+  unknown: ['warn', 'no verdict'],
 } as const;
 
 export function VerdictCard({ answer, range }: { answer: Explanation; range: Range }) {
