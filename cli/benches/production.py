@@ -25,6 +25,8 @@ SETTINGS = [
     "tier.sweep_interval=1m",
     "tier.delete_delay=1m",
     "logs.delete_request_cancel_period=1m",
+    # Kept copies would otherwise pile up for an hour, until their shorter retention applies.
+    "retention.delay=1m",
 ]
 BUCKET = "s3://telemetry/trine"
 COMMAND_TIMEOUT_S = 600
