@@ -14,7 +14,13 @@ use trine_test_kit::{Cluster, judges_time};
 use self::routes::{Kind, Route};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const SETTINGS: [&str; 3] = ["limits.query_timeout_s=10", "metrics.admin_api=true", "ha.enabled=true"];
+const SETTINGS: [&str; 4] = [
+    "limits.query_timeout_s=10",
+    "metrics.admin_api=true",
+    "ha.enabled=true",
+    // A grant must name an issuer. No request has a JWT, so no node calls it.
+    "access.issuers.x.url=https://issuer.invalid",
+];
 
 /// Returns the routes that exist. Their requests must be valid, or no fault could hold them up.
 async fn served(cluster: &Cluster) -> Vec<Route> {

@@ -261,6 +261,9 @@ impl Route {
             }
             "demotions" => json!({"metric": "other", "label": "n", "force": true}),
             "demotions/restore" => json!({"metric": "other", "label": "n"}),
+            "grants/x" => {
+                json!({"issuer": "x", "claims": [{"name": "sub", "value": "a"}], "scopes": ["read"], "tenants": ["a"]})
+            }
             "nodes/node-3" => json!({"state": "active"}),
             "nodes/node-3/stop-permit" => json!({"for_s": 1}),
             "operations" => json!({"kind": "rebalance"}),
