@@ -28,6 +28,8 @@ from viewer import read_dashboards, tail, visit
 
 EXAMPLE = "example: long_run.py --node ./trine --minio ./minio --data ../shared/data --out long-run"
 TENANTS = 10
+# Rules cost more than the writes. With more of them, a slow host runs out of CPU, and forwarding waits for them.
+TENANTS_WITH_RULES = 3
 JUDGED_FROM_MINUTES = 120
 GAUGE_EVERY_S = 20
 VISIT_EVERY_S = 30
@@ -52,9 +54,8 @@ class LongRun:
         texts = [line for log in sorted(flags.data.glob("loghub/*.log")) for line in log.read_text(errors="replace").splitlines()]
         self.dashboards = read_dashboards(flags.data / "dashboards")
         tenants = [production.add_tenant(f"team-{number}") for number in range(TENANTS)]
-        # Rules would not see the late tenant's data. And with its retention, their results would pile up for over an hour.
-        for name in (tenant.name for tenant in tenants if tenant.name != LATE_TENANT):
-            production.trine("rules", "add", *flags.data.glob("kube-prometheus/*Rule.yaml"), "--tenant", name)
+        for tenant in tenants[:TENANTS_WITH_RULES]:
+            production.trine("rules", "add", *flags.data.glob("kube-prometheus/*Rule.yaml"), "--tenant", tenant.name)
         late = f"--tenant={LATE_TENANT}"
         production.trine("admin", "settings", "set", f"retention.kept={LAG_S + 25 * 60}s", late)
         production.trine("keep", "add", "errors", "--traces={ status = error }", '--with-logs={job="pods"}', "--force", late)
