@@ -1,6 +1,7 @@
 """Compares the cluster's answers about one minute of a team with that team's books."""
 
 import json
+import time
 from typing import Any
 
 from production import FORWARDED, Production
@@ -27,8 +28,11 @@ class Audit:
         tallies = [self.book.get(name, Tally()) for name in names]
         sent = Tally(sum(tally.count for tally in tallies), sum(tally.sum for tally in tallies))
         if found != sent:
+            # An audit that is late may meet the expiry.
+            age_s = time.time() - self.start_s
             raise Failed(
-                f"{self.team.tenant.name} has sent {sent} of {what} from {self.start_s} to {self.end_s}, but finds {found}"
+                f"{self.team.tenant.name} has sent {sent} of {what} from {self.start_s} to {self.end_s}, "
+                f"but finds {found} when the oldest is {age_s:.0f} s old"
             )
         self.facts += sent.count
 

@@ -31,6 +31,7 @@ TENANTS = 10
 # Rules cost more than the writes. With more of them, a slow host runs out of CPU, and forwarding waits for them.
 TENANTS_WITH_RULES = 3
 JUDGED_FROM_MINUTES = 120
+WRITE_EVERY_S = 3
 GAUGE_EVERY_S = 20
 VISIT_EVERY_S = 30
 TAIL_S = 100
@@ -96,10 +97,12 @@ class LongRun:
         self.count(f"requests of {name}", 1)
 
     def write(self, team: Team, share: float) -> None:
-        for at_s in self.times(share, 1):
-            for name, request in team.requests(int(at_s)).items():
-                self.timed(name, request)
-            team.written_s = int(at_s)
+        """Like an agent, a writer that is behind sends larger requests."""
+        for _ in self.times(share * WRITE_EVERY_S, WRITE_EVERY_S):
+            if seconds := range(team.written_s + 1, int(time.time()) + 1):
+                for name, request in team.requests(seconds).items():
+                    self.timed(name, request)
+                team.written_s = seconds[-1]
 
     def view(self, team: Team, share: float) -> None:
         for _ in self.times(share * VISIT_EVERY_S, VISIT_EVERY_S):

@@ -70,7 +70,7 @@ class Team:
         # The tallies of each minute, by a metric's name or by a kind of lines or spans.
         self.books: dict[int, dict[str, Tally]] = collections.defaultdict(lambda: collections.defaultdict(Tally))
         # The last second whose requests are all acknowledged.
-        self.written_s = 0
+        self.written_s = self.began_s
         self.replace_pods(self.began_s)
 
     def replace_pods(self, second: int) -> None:
@@ -83,12 +83,18 @@ class Team:
             self.pods.append((labels, encoded(self.cluster.series)))
             self.started_pods += 1
 
-    def requests(self, second: int) -> dict[str, Callable[[], Answer]]:
-        """Returns the writes of one second, by signal. It has a trace for every fifth pod, and two lines for each pod."""
-        self.replace_pods(second)
-        book, at_ns = self.books[second // 60], (second - self.lag_s) * 10**9 + 10**8
-        traces = [self.random.getrandbits(128) for _ in range(max(1, self.size // 5))]
-        samples, lines, spans = self.samples(second, book), self.lines(at_ns, traces, book), self.spans(at_ns, traces, book)
+    def requests(self, seconds: range) -> dict[str, Callable[[], Answer]]:
+        """Returns one write for each signal. Each second has a trace for every fifth pod, and two lines for each pod."""
+        series, spans = b"", b""
+        streams: list[object] = []
+        for second in seconds:
+            self.replace_pods(second)
+            book, at_ns = self.books[second // 60], (second - self.lag_s) * 10**9 + 10**8
+            traces = [self.random.getrandbits(128) for _ in range(max(1, self.size // 5))]
+            series += self.samples(second, book)
+            streams += self.lines(at_ns, traces, book)
+            spans += self.spans(at_ns, traces, book)
+        samples, lines = snappy(series), json.dumps({"streams": streams}).encode()
         return {
             "metrics": lambda: self.tenant.call("/api/v1/write", samples, {**PROTOBUF, "Content-Encoding": "snappy"}),
             "logs": lambda: self.tenant.call("/loki/api/v1/push", lines, {"Content-Type": "application/json"}),
@@ -106,10 +112,10 @@ class Team:
             value = round(first_value + rate * (second - self.began_s + self.random.random()))
             book[name].add(value)
             message.append(field(1, labels + field(2, struct.pack("<Bd", 9, value) + timestamp)))
-        return snappy(b"".join(message))
+        return b"".join(message)
 
-    def lines(self, at_ns: int, traces: list[int], book: dict[str, Tally]) -> bytes:
-        streams = []
+    def lines(self, at_ns: int, traces: list[int], book: dict[str, Tally]) -> list[object]:
+        streams: list[object] = []
         for labels, _ in self.pods:
             values = []
             for trace in self.random.choices(traces, k=2):
@@ -120,7 +126,7 @@ class Team:
                 at_ns += 1000
                 values.append((str(at_ns), f"n={number} trace_id={trace:032x} {secret}{self.random.choice(self.texts)}"))
             streams.append({"stream": labels | {"job": "pods"}, "values": values})
-        return json.dumps({"streams": streams}).encode()
+        return streams
 
     def spans(self, at_ns: int, traces: list[int], book: dict[str, Tally]) -> bytes:
         """Each trace is a chain of calls through all services."""
