@@ -28,7 +28,7 @@ from viewer import read_dashboards, tail, visit
 
 EXAMPLE = "example: long_run.py --node ./trine --minio ./minio --data ../shared/data --out long-run"
 TENANTS = 10
-# Rules cost more than the writes. With more of them, a slow host runs out of CPU, and forwarding waits for them.
+# With more of them, a slow host runs out of CPU, and forwarding waits for them.
 TENANTS_WITH_RULES = 3
 JUDGED_FROM_MINUTES = 120
 WRITE_EVERY_S = 3
