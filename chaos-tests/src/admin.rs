@@ -1,4 +1,5 @@
 //! The admin REST as the harness needs it.
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -292,14 +293,18 @@ pub fn replicated(shards: &[Shard], voters: usize) -> std::result::Result<(), St
     }
 }
 
-/// `Err` says which replica on `node` is behind its leader.
-pub fn caught_up(shards: &[Shard], node: &str) -> std::result::Result<(), String> {
+/// `Err` says which replica on `node` lacks entries that its leader had applied at the first call. `goals` remembers these.
+///
+/// Followers apply an entry after their leader, so under steady writes they never have its newest one.
+pub fn caught_up(shards: &[Shard], node: &str, goals: &mut BTreeMap<u32, u64>) -> std::result::Result<(), String> {
+    for shard in shards.iter().filter(|shard| shard.leader.is_some()) {
+        goals.entry(shard.shard).or_insert(shard.applied.unwrap_or(0));
+    }
     for shard in shards {
         let Some(own) = shard.replicas.iter().find(|r| r.node == node) else { continue };
-        let reached = own.matched;
-        if shard.leader.is_none() || reached.is_none() || reached < shard.applied {
-            let (id, applied) = (shard.shard, shard.applied);
-            return Err(format!("shard {id}: {node} is at {reached:?} of {applied:?}, leader {:?}", shard.leader));
+        let (id, reached, goal) = (shard.shard, own.matched, goals.get(&shard.shard).copied());
+        if shard.leader.is_none() || reached < goal {
+            return Err(format!("shard {id}: {node} is at {reached:?} of {goal:?}, leader {:?}", shard.leader));
         }
     }
     Ok(())
@@ -334,10 +339,21 @@ mod tests {
     #[test]
     fn a_node_has_caught_up_when_it_is_as_far_as_every_leader() {
         let all = [("a", true, Some(9)), ("b", true, Some(8)), ("c", true, None)];
+        let caught_up = |shards: &[Shard], node: &str| caught_up(shards, node, &mut BTreeMap::new());
         assert!(caught_up(&[shard(Some("a"), &all)], "a").is_ok());
         assert!(caught_up(&[shard(Some("a"), &all)], "b").is_err());
         assert!(caught_up(&[shard(Some("a"), &all)], "c").is_err());
         assert!(caught_up(&[shard(Some("a"), &all)], "d").is_ok(), "it has no replica");
         assert!(caught_up(&[shard(None, &all)], "a").is_err());
+    }
+
+    #[test]
+    fn a_node_catches_up_while_writes_go_on() {
+        let at =
+            |follower, leader| [Shard { applied: Some(leader), ..shard(Some("a"), &[("b", true, Some(follower))]) }];
+        let mut goals = BTreeMap::new();
+        assert!(caught_up(&at(2, 9), "b", &mut goals).is_err());
+        assert!(caught_up(&at(8, 12), "b", &mut goals).is_err());
+        assert!(caught_up(&at(9, 15), "b", &mut goals).is_ok());
     }
 }

@@ -1,8 +1,10 @@
 //! A cluster of real processes on loopback.
 mod surgery;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use rustix::process::Signal as UnixSignal;
@@ -489,10 +491,12 @@ impl Cluster {
         self.wait_shards(&format!("{voters} voters of every shard"), |shards| replicated(shards, voters)).await
     }
 
-    /// Waits until a node's replicas have applied what their leaders have.
+    /// Waits until a node's replicas have applied what their leaders have now.
     pub async fn wait_caught_up(&self, n: usize) -> Result<()> {
         let name = self.nodes[n].name().to_owned();
-        self.wait_shards(&format!("{name} without lag"), |shards| caught_up(shards, &name)).await
+        let goals = Mutex::new(BTreeMap::new());
+        let test = |shards: &[Shard]| caught_up(shards, &name, &mut goals.lock().expect("the test does not panic"));
+        self.wait_shards(&format!("{name} without lag"), test).await
     }
 
     /// Waits until the shards as some running node sees them satisfy `test`.
