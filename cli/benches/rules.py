@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Measure the CPU time of kube-prometheus' rules in Trine and in Prometheus, one server after the other.
+"""Measure the CPU time of kube-prometheus' rules in Trine and in Prometheus.
 
 Each server gets eight minutes of the same series just before its rounds. Only the rules write during the rounds.
 The CPU time is that of the whole process.
+Both servers run at once, because the speed of a virtual machine can change within a minute.
 """
 
 import argparse
@@ -17,6 +18,8 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 
 from kube_series import Cluster
 from servers import OPENER, Failed, Process, start_node, start_prometheus
@@ -37,7 +40,7 @@ def call(url: str, body: bytes | None = None) -> str:
         raise Failed(f"{url} answers {error.code}: {error.read(2000).decode(errors='replace')}") from error
 
 
-def write_history(url: str, cluster: Cluster) -> None:
+def write_history(urls: Sequence[str], cluster: Cluster) -> None:
     series = [
         (label_fields(labels), value, rate) for labels, value, rate in sorted(cluster.series, key=lambda one: one[0]["instance"])
     ]
@@ -51,7 +54,9 @@ def write_history(url: str, cluster: Cluster) -> None:
                 field(1, labels + field(2, struct.pack("<Bd", 9, value + rate * elapsed_s) + timestamp))
                 for labels, value, rate in series[offset : offset + SAMPLES_PER_REQUEST]
             )
-            call(f"{url}/api/v1/write", snappy(message))
+            body = snappy(message)
+            for url in urls:
+                call(f"{url}/api/v1/write", body)
 
 
 def rule_file(text: str, interval_s: int) -> str:
@@ -72,8 +77,7 @@ class Figures:
     recorded: dict[str, int]
 
 
-def measure(process: Process, url: str, config: pathlib.Path, cluster: Cluster, flags: argparse.Namespace) -> Figures:
-    write_history(url, cluster)
+def measure(process: Process, url: str, config: pathlib.Path, flags: argparse.Namespace) -> Figures:
     config.write_text(f"global:\n  evaluation_interval: {flags.interval_s}s\nrule_files: ['{config.parent}/rules-*.yaml']\n")
     call(f"{url}/-/reload", b"")
     # The first rounds do not count, because groups read the results of other groups.
@@ -127,13 +131,17 @@ def main() -> None:
         work = pathlib.Path(folder)
         for number, path in enumerate(flags.rules):
             (work / f"rules-{number}.yaml").write_text(rule_file(path.read_text(), flags.interval_s))
-        config = work / "prometheus.yml"
-        config.write_text("global: {}\n")
-        with start_node(flags.node, work, f'--set=prometheus.config_file="{config}"') as (process, url):
-            ours = measure(process, url, config, cluster, flags)
-        config.write_text("global: {}\n")
-        with start_prometheus(flags.prometheus, config) as (process, url):
-            theirs = measure(process, url, config, cluster, flags)
+        configs = [work / "trine.yml", work / "prometheus.yml"]
+        for config in configs:
+            config.write_text("global: {}\n")
+        with (
+            start_node(flags.node, work, f'--set=prometheus.config_file="{configs[0]}"') as node,
+            start_prometheus(flags.prometheus, configs[1]) as prometheus,
+            ThreadPoolExecutor() as threads,
+        ):
+            processes, urls = [node[0], prometheus[0]], [node[1], prometheus[1]]
+            write_history(urls, cluster)
+            ours, theirs = threads.map(measure, processes, urls, configs, [flags, flags])
     print(f"{len(cluster.series):,} series\n\n| | Trine | Prometheus | ratio |\n|---|---:|---:|---:|")
     for title, value in ours.rows.items():
         peer = theirs.rows[title]
