@@ -57,6 +57,8 @@ pub async fn ledger(settings: Settings) -> Result<Report> {
     report.note("metrics as applied, then sealed", format!("{:?}, {:?}", first[0], sealed[0]));
 
     cluster.kill(0)?;
+    // The ledger shows what replicas have applied. A read waits until the new leaders have applied every acknowledged write.
+    check_everything(&cluster, &client, &ledger, &[1, 2]).await?;
     same(&sealed, &check(&cluster, &[1, 2], expected).await?)?;
     cluster.restart(0)?;
     cluster.wait_ready(0).await?;
@@ -68,8 +70,8 @@ pub async fn ledger(settings: Settings) -> Result<Report> {
         cluster.wait_ready(n).await?;
     }
     cluster.wait_replicated(ALL.len()).await?;
-    same(&sealed, &check(&cluster, &ALL, expected).await?)?;
     check_everything(&cluster, &client, &ledger, &ALL).await?;
+    same(&sealed, &check(&cluster, &ALL, expected).await?)?;
     command(&cluster, true)?;
 
     cluster.stop_all().await?;
