@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measure Trine's agent and a peer that reads Promtail's configuration, in one run against one node.
+"""Measure Trine's agent against one node. With --peer, also another agent that reads Promtail's configuration.
 
 The script starts the node and the agents on loopback, and gives each agent only `-config.file=FILE`.
 docs/benchmarks/agent.md has the method.
@@ -201,24 +201,25 @@ class Bench:
             report(time_ns)
 
 
-def table(agent: Figures, peer: Figures, files: int) -> str:
+def table(agent: Figures, peer: Figures | None, files: int) -> str:
     def cell(value: float | None) -> str:
         return "killed" if value is None else f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
     titles = ["raw MB/s acknowledged", "CPU s per GB", f"peak RSS in MiB, {files} files"]
     titles += [f"% of a core while {files} files are idle", "ms from line written to line found, p99", "MB/s within the limit"]
-    rows = ["| | agent | peer | agent / peer |", "|---|---:|---:|---:|"]
-    for title, ours, theirs in zip(titles, dataclasses.astuple(agent), dataclasses.astuple(peer), strict=True):
-        ratio = f"{ours / theirs:.2f}x" if ours is not None and theirs else ""
-        rows.append(f"| {title} | {cell(ours)} | {cell(theirs)} | {ratio} |")
-    return "\n".join(rows)
+    columns = [["", "---", *titles], ["agent", "---:", *map(cell, dataclasses.astuple(agent))]]
+    if peer:
+        pairs = zip(dataclasses.astuple(agent), dataclasses.astuple(peer), strict=True)
+        ratios = [f"{ours / theirs:.2f}x" if ours is not None and theirs else "" for ours, theirs in pairs]
+        columns += [["peer", "---:", *map(cell, dataclasses.astuple(peer))], ["agent / peer", "---:", *ratios]]
+    return "\n".join(f"| {' | '.join(row)} |" for row in zip(*columns, strict=True))
 
 
 def parse_flags() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, epilog=EXAMPLE)
     parser.add_argument("--node", required=True, metavar="FILE", help="binary of Trine for the node")
     parser.add_argument("--agent", required=True, metavar="COMMAND", help="command that starts Trine's agent")
-    parser.add_argument("--peer", required=True, metavar="COMMAND", help="command that starts the other agent")
+    parser.add_argument("--peer", metavar="COMMAND", help="command that starts another agent to compare with")
     parser.add_argument("--megabytes", type=float, default=1000, help="size of all files together [default: %(default)s]")
     parser.add_argument("--files", type=int, default=250, help="number of files [default: %(default)s]")
     parser.add_argument("--seconds", type=float, default=60, help="length of idle time and of probes [default: %(default)s]")
@@ -241,7 +242,7 @@ def main() -> None:
         with start_node(flags.node, work) as (_, url):
             bench = Bench(Node(url), load, work, flags)
             agent = bench.measure("agent", shlex.split(flags.agent))
-            peer = bench.measure("peer", shlex.split(flags.peer))
+            peer = bench.measure("peer", shlex.split(flags.peer)) if flags.peer else None
     print(f"{sum(load.file_bytes) / 1e6:,.0f} MB in {load.lines:,} lines\n\n{table(agent, peer, flags.files)}")
 
 
