@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import hcl2.api
+import hcl2
 from kubernetes_validate import utils as kubernetes  # type: ignore[import-untyped]
 
 import generate
@@ -406,7 +406,9 @@ class Chart(unittest.TestCase):
                     self.assertNotIn("nil pointer", message)
 
     def test_the_values_of_the_terraform_example_render(self) -> None:
-        example = hcl2.api.loads("\n".join(path.read_text() for path in sorted((DEPLOY / "terraform").glob("*.tf"))))
+        text = "\n".join(path.read_text() for path in sorted((DEPLOY / "terraform").glob("*.tf")))
+        plain = hcl2.SerializationOptions(strip_string_quotes=True, explicit_blocks=False, with_comments=False)
+        example = hcl2.loads(text, serialization_options=plain)
         resources = {kind: body for block in example["resource"] for kind, body in block.items()}
         known = {f"var.{name}": body["default"] for block in example["variable"] for name, body in block.items()}
         secret = resources["kubernetes_secret_v1"]["cluster_key"]

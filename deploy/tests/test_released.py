@@ -11,9 +11,9 @@ from helm import NAMESPACE, render, template
 from released import released
 
 
-def without_additions(o: Object) -> Object:
+def without_additions(given: Object) -> Object:
     """Removes the fields that chart 0.4.0 adds."""
-    o = json.loads(json.dumps(o).replace("=[::]:", "=0.0.0.0:"))
+    o: Object = json.loads(json.dumps(given).replace("=[::]:", "=0.0.0.0:"))
     spec = o.get("spec", {})
     for port in spec.get("ports", []):
         port.pop("appProtocol", None)

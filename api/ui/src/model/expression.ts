@@ -57,7 +57,7 @@ class Reader {
   /** Takes all tokens up to a closing bracket, and leaves that bracket. */
   private upTo(closing: string): string[] {
     const taken: string[] = [];
-    for (let depth = 0; depth > 0 || this.peek() !== closing; ) {
+    for (let depth = 0; depth > 0 || this.peek() !== closing;) {
       depth += Number(this.peek() === '(') - Number(this.peek() === ')');
       taken.push(this.take());
     }

@@ -66,7 +66,7 @@ export function serviceAccountsTests(): void {
     ]);
     const scrape = async (count: number) => {
       let known = await until('Prometheus', () => times(`http://${at}`));
-      for (const end = known.length + count; known.length < end; )
+      for (const end = known.length + count; known.length < end;)
         known =
           (await until('a scrape', () => times(`http://${at}`).then((now) => now.length > known.length && now))) ||
           known;

@@ -136,8 +136,8 @@ function Catalogue({ found }: { found: Backups }) {
             damaged[0] && `Replace these damaged files from a copy, or make a new backup: ${damaged.join(', ')}`,
           ]}
         />
-        <Table
-          rows={[...backups].reverse()}
+        <Table<Backup>
+          rows={backups.toReversed()}
           first={10}
           keyOf={({ id }) => id}
           empty="This directory has no backups yet."
