@@ -65,11 +65,10 @@ restore_build() {
 }
 
 # dependency_files FOLDER: leaves the workspace's own crates out, because they hold paths of this checkout, and Cargo
-# would judge them only by the times of their sources. A unit's files have the hash of its fingerprint in their names.
+# would judge them only by the times of their sources.
 dependency_files() (
   members=$(cargo tree --locked --workspace --depth 0 --prefix none | awk 'NF {print $1}' | paste -sd'|') && cd "$1" &&
-    hashes=$(find .fingerprint -mindepth 1 -maxdepth 1 | grep -vE "/($members)-[0-9a-f]{16}\$" | sed 's/.*-//') &&
-    find .fingerprint build deps -mindepth 1 -maxdepth 1 | grep -Ff <(echo "$hashes")
+    find build -mindepth 1 -maxdepth 1 | grep -vxE "build/($members)"
 )
 
 # write_archive STEM FOLDER: an archive gets its name only once it is whole. The posix format keeps the exact times that Cargo compares.

@@ -10,7 +10,7 @@ jobs:
   gate:
     runs-on: ubuntu-latest
     # The tests need Debian, and root for namespaces, mounts and control groups.
-    container: {image: "rust:1.95-bookworm", options: --privileged --init}
+    container: {image: "rust:1.100-bookworm", options: --privileged --init}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
@@ -37,7 +37,7 @@ jobs:
       matrix:
         slice: ${{ fromJSON(needs.list.outputs.slices) }}
     runs-on: ubuntu-latest
-    container: {image: "rust:1.95-bookworm", options: --privileged --init}
+    container: {image: "rust:1.100-bookworm", options: --privileged --init}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5

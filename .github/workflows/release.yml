@@ -12,7 +12,7 @@ jobs:
     needs: gate
     permissions: {contents: write, packages: write}
     runs-on: ubuntu-latest
-    container: {image: "rust:1.95-bookworm"}
+    container: {image: "rust:1.100-bookworm"}
     timeout-minutes: 120
     defaults:
       run: {shell: bash}

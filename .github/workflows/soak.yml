@@ -9,7 +9,7 @@ jobs:
   advisories:
     runs-on: ubuntu-latest
     # The tests need Debian, and root for namespaces, mounts and control groups.
-    container: {image: "rust:1.95-bookworm", options: --privileged --init}
+    container: {image: "rust:1.100-bookworm", options: --privileged --init}
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false}
@@ -33,7 +33,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     runs-on: ubuntu-latest
-    container: {image: "rust:1.95-bookworm", options: --privileged --init}
+    container: {image: "rust:1.100-bookworm", options: --privileged --init}
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5

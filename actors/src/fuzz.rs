@@ -148,7 +148,7 @@ fn relabelling(bytes: &[u8]) {
     let rules = parts.next().unwrap_or_default();
     let Ok(mut rules) = trine_query::go::yaml::read::<Vec<Rule>>(rules) else { return };
     let texts: Vec<&str> = parts.collect();
-    let pairs = texts.chunks_exact(2).map(|pair| (pair[0], pair[1]));
+    let pairs = texts.as_chunks().0.iter().map(|&[name, value]| (name, value));
     let mut labels: LabelPairs<'_> = pairs.filter(|(name, value)| !name.is_empty() && !value.is_empty()).collect();
     let are_right = rules.iter_mut().all(|rule| rule.check(NameScheme::Utf8).is_ok());
     if are_right && relabel::relabel(&rules, &mut labels) {

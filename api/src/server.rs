@@ -136,7 +136,8 @@ struct Port {
 }
 
 /// These steps share one layer, as those of [`around_rest`] do.
-async fn around_all(State(port): State<Port>, request: Request, next: Next) -> Response {
+async fn around_all(State(port): State<Port>, mut request: Request, next: Next) -> Response {
+    compression::allow_plain(request.headers_mut());
     let Port { api, has_ui } = port;
     let query_timeout = api.config().query_timeout(None);
     let limited = move |request: Request| deadline::layer(State(query_timeout), request, next);

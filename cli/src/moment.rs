@@ -47,7 +47,7 @@ impl FromStr for Moment {
             return Ok(Self::At(at.as_millisecond()));
         }
         let civil: DateTime = text.parse().map_err(|_| expected(text))?;
-        let at = civil.to_zoned(TimeZone::UTC).map_err(|e| format!("{text}: {e}"))?;
+        let at = civil.to_zoned_datetime(TimeZone::UTC).map_err(|e| format!("{text}: {e}"))?;
         Ok(Self::At(at.timestamp().as_millisecond()))
     }
 }

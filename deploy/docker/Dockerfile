@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # Builds the image from source. From the root of the repository: docker build -f deploy/docker/Dockerfile -t trine:0.4.0 .
 # deploy/release makes the same image without Docker, and reads the last stage of this file for that.
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /src
 # The image has a C compiler, which zstd needs.
 COPY . .

@@ -115,7 +115,7 @@ impl Config {
                 ))
             })?;
             refusal::check_invisible(path, &text)?;
-            figment = figment.merge(Toml::file_exact(path));
+            figment = figment.merge(Toml::file(path).search(false));
         }
         Self::load_over(figment, flags)
     }

@@ -12,7 +12,7 @@ use futures::StreamExt;
 use futures::executor::block_on;
 use futures::stream::{self, BoxStream};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_query::Result;
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::fragment_items;

@@ -7,7 +7,7 @@ use futures::{Stream, StreamExt};
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::{OptionalSend, RaftNetworkV2};
 
 use crate::type_config::{TypeConfig, Vote};
@@ -110,7 +110,7 @@ pub(crate) fn append_and_believe<'s, P, S>(
     peer: &'s mut P,
     input: S,
     option: RPCOption,
-) -> BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>
+) -> BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>
 where
     P: RaftNetworkV2<TypeConfig>,
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
@@ -121,16 +121,10 @@ where
             let (peer, mut input, answered) = state?;
             let request = input.next().await?;
             let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-            let prev = request.prev_log_id;
             match tokio::time::timeout(SILENCE, peer.append_entries(request, option)).await {
-                Ok(Ok(AppendEntriesResponse::HigherVote(vote))) => {
-                    Some((Ok(Err(StreamAppendError::HigherVote(vote))), None))
-                }
+                Ok(Ok(Err(higher @ AppendError::HigherVote(_)))) => Some((Ok(Err(higher)), None)),
                 // Whoever was believed once is not asked again: openraft ends a group whose follower takes back.
-                Ok(Ok(AppendEntriesResponse::Conflict)) => {
-                    let prev = prev.filter(|_| !answered);
-                    prev.map(|prev| (Ok(Err(StreamAppendError::Conflict(prev))), None))
-                }
+                Ok(Ok(Err(conflict))) => (!answered).then_some((Ok(Err(conflict)), None)),
                 Ok(Err(error)) if !answered => Some((Err(error), None)),
                 Err(_) if !answered => None,
                 _ => Some((Ok(Ok(last)), Some((peer, input, true)))),

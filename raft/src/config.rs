@@ -83,7 +83,7 @@ impl MultiConfig {
             cluster_name: self.cluster.clone(),
             heartbeat_interval: heartbeat,
             election_timeout_min: election_min,
-            // An append that was answered is a heartbeat, if timings leave room for one more interval and a tick.
+            // An append that was answered is a heartbeat, if timings leave room for one more interval.
             heartbeat_min_interval: (election_min > heartbeat.saturating_mul(3)).then_some(heartbeat / 2),
             election_timeout_max: millis(self.election_max),
             install_snapshot_timeout: millis(self.snapshot_timeout),

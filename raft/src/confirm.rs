@@ -22,7 +22,8 @@
 //!
 //! The voter sets are those in openraft's metrics, published at the end of each turn of its loop. A change is proposed in
 //! one turn and committed in a later one, so they are at most one step behind: the set in force, or the one before it
-//! (uniform to joint, joint to uniform), whose majorities meet as well.
+//! (uniform to joint, joint to uniform), whose majorities meet as well. openraft leaves the joint step out only if every old
+//! majority meets every new one.
 //!
 //! # Why a round must begin after the call
 //!

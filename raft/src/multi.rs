@@ -313,7 +313,7 @@ impl Starter {
         };
         let raft = Raft::new(replica.0, raft_config, network, log, state_machine)
             .await
-            .map_err(|fatal| fatal_error(&fatal))?;
+            .map_err(|error| error.fatal().map_or_else(|| Error::Fatal(error.to_string()), fatal_error))?;
         drop(replaying);
         progress.opened();
         let status = follow_status(&raft, has_changes);

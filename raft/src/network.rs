@@ -14,8 +14,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{Instant as _, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use prost::Message as _;
@@ -48,7 +48,7 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 const ABSENT_PAUSE: Duration = Duration::from_secs(5);
 
 type Rpc = RPCError<TypeConfig>;
-type Outcome = Result<StreamAppendResult<TypeConfig>, Rpc>;
+type Outcome = Result<AppendResult<TypeConfig>, Rpc>;
 type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 
 /// Makes one group's clients.
@@ -208,11 +208,11 @@ impl Peer {
             target: Some(self.address()),
             vote: Some((&rpc.vote).into()),
             last_log: wire::position(rpc.last_log_id.as_ref()),
-            leadership_transfer: rpc.leadership_transfer,
+            leadership_transfer: rpc.leadership_transfer_from.is_some(),
         }
     }
 
-    /// Asks for a vote. The voter counts as late until it answers, because openraft may drop this call.
+    /// Asks for a vote. The voter counts as late until it answers, because the next election may begin before this call ends.
     async fn ask_vote(&self, rpc: &VoteRequest<TypeConfig>, within: Duration) -> Result<VoteResponse<TypeConfig>, Rpc> {
         let mut client = self.client(Lane::Control)?;
         self.progress.ballots.note_request(self.target.0);
@@ -236,7 +236,7 @@ impl Peer {
 
     fn appended(&self, reply: proto::AppendReply) -> Outcome {
         Ok(match append_outcome(reply)? {
-            Err(StreamAppendError::HigherVote(vote)) => Err(StreamAppendError::HigherVote(self.told(vote))),
+            Err(AppendError::HigherVote(vote)) => Err(AppendError::HigherVote(self.told(vote))),
             other => other,
         })
     }
@@ -272,7 +272,7 @@ struct Appends {
 
 impl Appends {
     /// The next reply; `None` at the stream's end. Waits as long as nothing is owed.
-    async fn next(&mut self, peer: &Peer) -> Option<Result<StreamAppendResult<TypeConfig>, Rpc>> {
+    async fn next(&mut self, peer: &Peer) -> Option<Outcome> {
         loop {
             let owed = self.sent.load(Ordering::Relaxed) > self.answered;
             match tokio::time::timeout(STALLED_AFTER, self.replies.message()).await {
@@ -292,27 +292,18 @@ impl Appends {
 impl RaftNetworkV2<TypeConfig> for Peer {
     type SnapshotData = ShippedSnapshot;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<TypeConfig>, option: RPCOption) -> Outcome {
         let mut client = self.client(self.lane)?;
         let request = append_request(&rpc, Some(self.address()));
         let reply = self.unary(RPCTypes::AppendEntries, option.soft_ttl(), client.heartbeat(request)).await?;
-        Ok(match self.appended(reply)? {
-            // A request is taken whole or not at all.
-            Ok(_) => AppendEntriesResponse::Success,
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+        self.appended(reply)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, Rpc>>, Rpc>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Outcome>, Rpc>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -423,12 +414,12 @@ fn append_request(request: &AppendEntriesRequest<TypeConfig>, target: Option<pro
     }
 }
 
-fn append_outcome(reply: proto::AppendReply) -> Result<StreamAppendResult<TypeConfig>, Rpc> {
+fn append_outcome(reply: proto::AppendReply) -> Result<AppendResult<TypeConfig>, Rpc> {
     use proto::append_reply::Outcome;
     Ok(match reply.outcome.ok_or_else(|| malformed(&missing("append outcome")))? {
         Outcome::Matched(matched) => Ok(wire::log_id(matched.position.as_ref())),
-        Outcome::Conflict(position) => Err(StreamAppendError::Conflict((&position).into())),
-        Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote((&vote).into())),
+        Outcome::Conflict(position) => Err(AppendError::Conflict { log_id: (&position).into(), hint: None }),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote((&vote).into())),
     })
 }
 

@@ -118,7 +118,6 @@ fn beat(
     });
     if opened.has_timer.swap(needs_timer, Ordering::Relaxed) != needs_timer {
         opened.raft.runtime_config().tick(needs_timer);
-        // A core that waits for its disk still has older ticks in its queue.
         opened.raft.runtime_config().elect(needs_timer);
     }
     if needs_heartbeat {

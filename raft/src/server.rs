@@ -12,8 +12,8 @@ use futures::{Stream, StreamExt};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -172,7 +172,7 @@ impl raft_server::Raft for Service {
         let local = Arc::clone(&self.local);
         self.on_runtime(async move {
             let (opened, request) = vote_request(&local, request.get_ref())?;
-            if let Some(refusal) = refusal_in_sleep(&opened).filter(|_| !request.leadership_transfer) {
+            if let Some(refusal) = refusal_in_sleep(&opened).filter(|_| request.leadership_transfer_from.is_none()) {
                 return Ok(refusal);
             }
             Ok(vote_reply(&opened.raft.vote(request).await.map_err(failed)?))
@@ -243,13 +243,7 @@ impl raft_server::Raft for Service {
 async fn append(opened: &Opened, message: proto::AppendRequest) -> Result<proto::AppendReply, Status> {
     let request = append_request(message).map_err(|error| invalid(&error))?;
     opened.progress.heard(&request.vote, request.leader_commit);
-    let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-    let previous = request.prev_log_id;
-    let reply = opened.raft.append_entries(request).await.map_err(failed)?;
-    if reply.is_conflict() && previous.is_none() {
-        return Err(Status::internal("conflict at the start of the log"));
-    }
-    Ok(append_reply(&reply.into_stream_result(previous, last)))
+    Ok(append_reply(&opened.raft.append_entries(request).await.map_err(failed)?))
 }
 
 /// Fetches a snapshot's files before openraft gets it: it neither votes nor appends while it installs one.
@@ -345,12 +339,12 @@ pub(crate) fn append_request(message: proto::AppendRequest) -> Result<AppendEntr
     })
 }
 
-fn append_reply(outcome: &StreamAppendResult<TypeConfig>) -> proto::AppendReply {
+fn append_reply(outcome: &AppendResult<TypeConfig>) -> proto::AppendReply {
     use proto::append_reply::Outcome;
     let outcome = match outcome {
         Ok(matched) => Outcome::Matched(proto::Matched { position: wire::position(matched.as_ref()) }),
-        Err(StreamAppendError::Conflict(log_id)) => Outcome::Conflict(log_id.into()),
-        Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote.into()),
+        Err(AppendError::Conflict { log_id, .. }) => Outcome::Conflict(log_id.into()),
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote.into()),
     };
     proto::AppendReply { outcome: Some(outcome) }
 }
@@ -359,7 +353,8 @@ fn vote_request(local: &Local, message: &proto::VoteRequest) -> Result<(Opened, 
     let opened = local.find(message.target.as_ref())?;
     let vote = wire::vote(message.vote.as_ref()).map_err(|error| invalid(&error))?;
     let mut request = VoteRequest::new(vote, wire::log_id(message.last_log.as_ref()));
-    request.leadership_transfer = message.leadership_transfer;
+    // The message does not name the leader that hands over, so it ends the lease of any. No read rests on a lease.
+    request.leadership_transfer_from = opened.progress.held_vote().filter(|_| message.leadership_transfer);
     Ok((opened, request))
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::limits::Limits;
 use trine_store::model::{Labels, signal::key_hash};

@@ -196,7 +196,7 @@ impl QueryMemory {
 /// Adds `bytes` unless the sum would exceed `bytes_max`.
 fn take(held: &AtomicU64, bytes: u64, bytes_max: u64) -> bool {
     let add = |now: u64| now.checked_add(bytes).filter(|sum| *sum <= bytes_max);
-    held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
+    held.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
 }
 
 impl Account {

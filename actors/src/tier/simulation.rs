@@ -13,7 +13,7 @@ use std::task::{Context, Waker};
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use rand::Rng;
+use rand::RngExt;
 
 pub(crate) use self::model::entry;
 use self::model::{DELAY_MS, Model, Without};

@@ -44,7 +44,7 @@ impl Charge {
             let others = used - before;
             (wanted <= before || others == 0 || others + wanted <= self.room.pool_bytes).then_some(others + wanted)
         };
-        let fits = wanted == before || self.room.used_bytes.fetch_update(Relaxed, Relaxed, change).is_ok();
+        let fits = wanted == before || self.room.used_bytes.try_update(Relaxed, Relaxed, change).is_ok();
         self.bytes = if fits { wanted } else { before };
         fits
     }

@@ -13,7 +13,7 @@ mod strays;
 
 #[test]
 fn any_bytes_are_survived() {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     let alphabet = b"\x01\x01\0\0\n/{},[]*?\\-.19a: ";
     let mut random = rand::rngs::StdRng::seed_from_u64(1);
     let (panicked, tried) = (0..500).fold((Vec::new(), 0), |(mut panicked, tried), length| {

@@ -1,7 +1,7 @@
 //! An outbox with its receiver, for the tests of the journal and of the listeners.
 use std::path::{Path, PathBuf};
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_collect::relabel::Rule;
 use trine_query::go::yaml;
 

@@ -85,7 +85,7 @@ pub(super) fn pairs<'a>(whole: &str, message: &Message<'a>, from: &'a str, has_d
 pub(super) fn old_time_ns(whole: &str, now_ns: i64) -> Option<i64> {
     let mut words = priority(whole)?.1.split_ascii_whitespace();
     let (month, day, time) = (words.next()?, words.next()?, words.next()?);
-    let year = Timestamp::from_nanosecond(now_ns.into()).ok()?.to_zoned(TimeZone::UTC).year();
+    let year = Timestamp::from_nanosecond(now_ns.into()).ok()?.to_zoned_datetime(TimeZone::UTC).year();
     let in_year = |year: i16| {
         let time = DateTime::strptime("%Y %b %d %H:%M:%S%.f", format!("{year} {month} {day} {time}")).ok()?;
         i64::try_from(TimeZone::UTC.to_timestamp(time).ok()?.as_nanosecond()).ok()

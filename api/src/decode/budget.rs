@@ -136,7 +136,7 @@ impl Held {
         let used_max = self.budget.units_max / UNCLAIMED_PART;
         let add = |used: usize| (used + units <= used_max).then_some(used + units);
         let is_taken = self.request.claim.get().is_none()
-            && self.budget.counts.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+            && self.budget.counts.used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         if is_taken {
             self.own += units;
         }

@@ -105,8 +105,7 @@ fn resolve_into<'a>(
         return Err(BadRefs::Odd(refs.len()));
     }
     let symbol = |r: u32| symbols.get(r as usize).copied();
-    for refs in refs.chunks_exact(2) {
-        let (name, value) = (refs[0], refs[1]);
+    for &[name, value] in refs.as_chunks().0 {
         let outside = BadRefs::Outside { name, value, size: symbols.len() };
         let (name_text, value_text) = symbol(name).zip(symbol(value)).ok_or(outside)?;
         pairs.push(name_text.zip(value_text).ok_or(BadRefs::NotUtf8 { name, value })?);

@@ -52,8 +52,8 @@ fn first_of_v2(message: &[u8]) -> Result<Vec<(&str, &str)>, WireError> {
         }
     }
     let text = |r: &u32| symbols.get(*r as usize).and_then(|s| std::str::from_utf8(s).ok());
-    let pairs = refs.chunks_exact(2).take(LABELS_MAX);
-    Ok(pairs.filter_map(|pair| text(&pair[0]).zip(text(&pair[1]))).collect())
+    let pairs = refs.as_chunks().0.iter().take(LABELS_MAX);
+    Ok(pairs.filter_map(|[name, value]| text(name).zip(text(value))).collect())
 }
 
 /// Samples, histograms and exemplars of a request in 2.0.

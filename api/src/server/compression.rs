@@ -2,7 +2,8 @@
 use axum::body::{Body, HttpBody};
 use axum::response::Response;
 use futures::{StreamExt, stream};
-use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH};
+use http::{HeaderMap, HeaderValue};
 use trine_query::aside;
 
 /// Answers up to this size are compressed in place, within a few ms.
@@ -12,6 +13,23 @@ const PIECES_AT_ONCE: usize = 32;
 
 #[derive(Clone)]
 struct Large;
+
+/// Removes `*` and `identity;q=0` from the accepted encodings, so a client that names none of ours gets a plain answer.
+/// The compression would set the status 406, even for a write that is stored.
+pub(super) fn allow_plain(headers: &mut HeaderMap) {
+    let is_ignored = |entry: &str| {
+        let (name, weight) = entry.split_once(';').unwrap_or((entry, ""));
+        let is_zero = weight.split_once('=').is_some_and(|(_, q)| q.trim().parse() == Ok(0.0));
+        name.trim() == "*" || (is_zero && name.trim().eq_ignore_ascii_case("identity"))
+    };
+    let lists = || headers.get_all(ACCEPT_ENCODING).into_iter().filter_map(|list| list.to_str().ok());
+    let entries = || lists().flat_map(|list| list.split(','));
+    if entries().any(is_ignored) {
+        let kept: Vec<&str> = entries().filter(|entry| !is_ignored(entry)).collect();
+        let kept = HeaderValue::from_str(&kept.join(",")).expect("the parts of a header are valid in a header");
+        headers.insert(ACCEPT_ENCODING, kept);
+    }
+}
 
 /// Notes the size of an answer before the compression hides it.
 pub(super) fn mark(mut response: Response) -> Response {
@@ -54,7 +72,7 @@ mod tests {
             let piece = move |_| Ok::<_, std::io::Error>(vec![u8::from(current().id() != runtime)]);
             let marked = mark(Response::new(Body::from(vec![0_u8; bytes])));
             let mut compressed = marked.map(|_| Body::from_stream(stream::iter(0..100).map(piece)));
-            compressed.headers_mut().insert(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
+            compressed.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
             let body = axum::body::to_bytes(move_aside(compressed).into_body(), usize::MAX).await.unwrap();
             assert_eq!(body, vec![u8::from(is_moved); 100], "{bytes} bytes");
         }

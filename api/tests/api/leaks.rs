@@ -3,7 +3,7 @@ use http::Method;
 use http::Request;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::json;
 use trine_api::access::{Rule, rule_of};
 use trine_api::credentials::AccessMode;

@@ -215,6 +215,13 @@ async fn cors_and_compression() {
     let deflated = client.get_with("/api/v1/label/__name__/values", &[("accept-encoding", "deflate")]).await;
     assert_eq!(deflated.header("content-encoding"), "deflate");
     assert!(a.headers.get_all("vary").iter().any(|v| v.to_str().unwrap().eq_ignore_ascii_case("accept-encoding")));
+    for (accepted, encoding) in
+        [("br, identity;q=0", None), ("*;q=0", None), ("*", None), ("gzip, *;q=0", Some("gzip"))]
+    {
+        let a = client.get_with("/api/v1/label/__name__/values", &[("accept-encoding", accepted)]).await;
+        let used = a.headers.get("content-encoding").map(|name| name.to_str().unwrap());
+        assert_eq!((a.status.as_u16(), used), (200, encoding), "{accepted}");
+    }
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 //! Changed inputs for the smoke run: what libFuzzer does, without its coverage.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

@@ -1,6 +1,6 @@
 //! Log files of several systems.
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::outside;
 

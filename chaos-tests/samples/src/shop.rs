@@ -1,6 +1,6 @@
 //! Traces of a web shop: a customer's journey over two services.
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::outside;

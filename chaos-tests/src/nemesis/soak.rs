@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::fault::Fault;
 use super::run::{Plan, Verdict, run};
@@ -28,7 +28,7 @@ pub fn plans(soak: &Soak) -> Vec<Plan> {
     let plan = |n: usize| {
         let faults = match soak.faults.get(n) {
             Some(alone) => vec![*alone],
-            None => soak.faults.choose_multiple(&mut rng, 2).copied().collect(),
+            None => soak.faults.sample(&mut rng, 2).copied().collect(),
         };
         let nodes = soak.nodes[n % soak.nodes.len()];
         Plan { seed: rng.random(), nodes, faults, ..soak.plan.clone() }

@@ -6,7 +6,7 @@ mod directory;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::json;
 

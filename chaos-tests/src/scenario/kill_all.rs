@@ -1,7 +1,7 @@
 //! P1: every process dies at once, and nothing that was acknowledged is lost.
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::check::{check_everything, retry_misses};
 use crate::client::Client;

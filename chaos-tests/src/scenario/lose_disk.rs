@@ -1,7 +1,7 @@
 //! P1: one of three nodes loses its disk, and nothing is lost with it.
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::check::{check_everything, no_misses};
 use crate::client::Client;

@@ -1,7 +1,7 @@
 //! Damage that the cluster must heal by itself, and pasts that must not come back.
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::check::{check_everything, no_misses};
 use crate::client::{Client, Outcome};

@@ -6,7 +6,7 @@ mod history;
 use std::path::Path;
 use std::time::Instant;
 
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 
 use super::check::{check_everything, require};

@@ -5,7 +5,7 @@ mod tail;
 
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::json;
@@ -118,8 +118,7 @@ impl Stage {
         let admin = self.cluster.admin(self.home);
         self.writers.progress(REQUESTS, PATIENCE).await?;
         let before = admin.shards().await?;
-        let chosen: Vec<u32> =
-            before.choose_multiple(&mut self.rng, self.splits_count).map(|shard| shard.shard).collect();
+        let chosen: Vec<u32> = before.sample(&mut self.rng, self.splits_count).map(|shard| shard.shard).collect();
         let expected = before.len() + chosen.len() * (into - 1);
         let label = format!("{} to {expected} shards{}", before.len(), if victim.is_some() { ", a kill" } else { "" });
         let kill = victim.map(|n| (n, Duration::from_millis(self.rng.random_range(0..KILL_MS_MAX))));

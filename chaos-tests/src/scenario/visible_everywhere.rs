@@ -1,7 +1,7 @@
 //! P2: what one node has acknowledged is in the next answer of the others. P3: also when two nodes got it at once.
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::check::{check_everything, read_batch};
 use crate::client::{Client, Outcome};

@@ -9,7 +9,7 @@ mod world;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_actors::placement::planner::{NodeFacts, Policy, Situation};
 use trine_actors::sim::{Decision, decide};
 use world::World;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_actors::gossip::{Peer, Peers};
 use trine_actors::host::identity::ANY_CLUSTER;
 use trine_actors::meta::NodeRecord;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::{Change, Model};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_actors::host::device::WalDevice;
 use trine_raft::sim::{KeptVote, LogStore, Pending, outcome};
 use trine_raft::{Position, ReplicaId};

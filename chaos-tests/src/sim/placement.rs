@@ -15,7 +15,7 @@ mod settle;
 mod world;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_actors::meta::{ShardRecord, StreamPlaces};
 use trine_actors::placement::{GroupView, MembershipStep, membership_step};
 use trine_actors::sim::{Condition, Traces, judge};

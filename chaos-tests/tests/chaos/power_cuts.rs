@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 use trine_chaos_tests::disk::{self, LoopDisk};
 use trine_test_kit::{Http, NodeCommand, Program, Turn, binary, memory_dir, seed, skip, until};

@@ -1,7 +1,7 @@
 //! Log lines as common programs write them: few templates, many numbers, ids, addresses and paths.
 use std::fmt::Write;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// What wrote a stream.

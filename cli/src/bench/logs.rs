@@ -1,6 +1,6 @@
 //! Loki pushes as an agent sends them: batches of a megabyte of lines, grouped by stream, in time order.
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::lines::{Kind, Writer};
 use super::load::{Load, Request, Signal, snappy};

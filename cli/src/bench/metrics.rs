@@ -1,6 +1,6 @@
 //! Remote write 1.0 as a fleet of hosts sends it: each sample with its labels, each series at a fixed interval.
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::load::{Load, Request, Signal, snappy};
 use super::series::{Host, plan};

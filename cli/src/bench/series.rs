@@ -2,7 +2,7 @@
 //!
 //! Half are counters (of which some stand still, as on any machine), a quarter gauges that walk, and there are histograms
 //! and constants. A host restarts now and then; its counters begin again.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::wire;

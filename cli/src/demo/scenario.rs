@@ -5,7 +5,7 @@ use std::fmt;
 use clap::ValueEnum;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::map::Pod;
 use super::visit::{Conditions, ERRORS, Fault, Kind, Level, Line, Span, visit};

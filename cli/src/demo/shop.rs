@@ -1,6 +1,6 @@
 //! The simulation of the shop, second by second. The same seed and times give the same data.
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_protocol::remote_write::TimeSeries;
 
 use super::incident::Incidents;

@@ -1,7 +1,7 @@
 //! One visit of the shop: the spans of its trace, and the log lines that belong to them.
 use std::fmt;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 

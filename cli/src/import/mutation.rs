@@ -2,7 +2,7 @@
 use std::path::Path;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::input::Input;
 use super::intake::{Intake, Pass};

@@ -36,12 +36,13 @@ impl Proxies {
         let matcher = match proxy_url.as_str() {
             "" => proxy_from_environment.then(Matcher::from_env),
             url => {
-                let is_valid = Matcher::builder().all(url).build().intercept(&Uri::from_static("http://a")).is_some();
+                let is_valid =
+                    Matcher::builder().all(url).build_lossy().intercept(&Uri::from_static("http://a")).is_some();
                 let is_known = ["http://", "https://", "socks5://", "socks5h://"].iter().any(|s| url.starts_with(s));
                 if !is_valid || !is_known {
                     return Err(HttpError::Proxy);
                 }
-                Some(Matcher::builder().all(url).no(no_proxy).build())
+                Some(Matcher::builder().all(url).no(no_proxy).build_lossy())
             }
         };
         let mut connect_headers = HeaderMap::new();

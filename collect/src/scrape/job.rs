@@ -50,7 +50,7 @@ impl Families {
     /// Whether the caller is to store them now.
     pub(super) fn take_turn(&self, now_ms: i64) -> bool {
         let due = |stored_ms: i64| (now_ms >= stored_ms.saturating_add(FAMILIES_AGAIN_MS)).then_some(now_ms);
-        self.stored_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok()
+        self.stored_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok()
     }
 }
 

@@ -64,7 +64,7 @@ impl Held {
         let Memory { bytes_max, setting, held } = &self.memory;
         let fits = |all: &u64| bytes <= self.bytes || all.saturating_add(bytes) <= *bytes_max;
         let change = |all: u64| Some((all - self.bytes).saturating_add(bytes)).filter(fits);
-        held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change)
+        held.try_update(Ordering::Relaxed, Ordering::Relaxed, change)
             .map_err(|_| NoMemory { bytes_max: *bytes_max, setting })?;
         self.bytes = bytes;
         Ok(())

@@ -58,7 +58,7 @@ impl Unscheduled {
     pub(super) fn take(&self, now_ms: i64, scheduled_ms: i64) -> i64 {
         let after = |latest_ms: i64| now_ms.max(latest_ms + UNSCHEDULED_DISTANCE_MS);
         let free = |latest_ms| Some(after(latest_ms)).filter(|time_ms| *time_ms < scheduled_ms);
-        self.latest_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, free).map_or(scheduled_ms, after)
+        self.latest_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, free).map_or(scheduled_ms, after)
     }
 }
 

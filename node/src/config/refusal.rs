@@ -1,7 +1,7 @@
 //! figment's errors in an operator's words: the key, the value, what is allowed, and where it was read.
 use std::path::Path;
 
-use figment::error::Kind;
+use figment::error::{Kind, Origin};
 use trine_api::identity::sections::{IssuerSection, SignInSection};
 use trine_query::go::yaml::{invisible_in, without_value};
 
@@ -95,7 +95,7 @@ fn plain(expected: &str) -> &str {
 
 /// Where the value was read, as ` in …`; empty where that is not known.
 fn place(error: &figment::Error) -> String {
-    let Some(metadata) = &error.metadata else { return String::new() };
+    let Some(Origin { metadata, .. }) = error.origins().first() else { return String::new() };
     if let Some(path) = metadata.source.as_ref().and_then(|s| s.file_path()) {
         return format!(" in {}", path.display());
     }

@@ -65,7 +65,7 @@ fn spreads(before: &[f64], gap: usize, now: &[f64], bar: Bar) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

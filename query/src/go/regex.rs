@@ -170,7 +170,7 @@ fn named_groups(pattern: &str) -> Vec<NamedGroup<'_>> {
 fn name_at(text: &str) -> Option<(&str, &str)> {
     let inner = text.strip_prefix("?P<").or_else(|| text.strip_prefix("?<"))?;
     let (name, rest) = inner.split_at(inner.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?);
-    Some((name, rest.strip_prefix('>')?)).filter(|_| !name.is_empty())
+    (!name.is_empty()).then_some((name, rest.strip_prefix('>')?))
 }
 
 fn behind_character(text: &str) -> &str {

@@ -226,8 +226,8 @@ mod tests {
         for piece in 1..=stream.len() {
             assert!(decompressed(&stream, piece, &traffic).unwrap() == plain, "pieces of {piece}");
         }
-        let mut wide = Vec::new();
-        zstd::stream::copy_encode(&plain[..], &mut wide, 19).unwrap();
+        // zstd shrinks the window to the size of a short input.
+        let wide = zstd::encode_all(&lines(10_000)[..], LEVEL).unwrap();
         for (bad, kind) in [
             (&stream[..stream.len() - 5], io::ErrorKind::UnexpectedEof),
             (&stream[1..], io::ErrorKind::InvalidData),

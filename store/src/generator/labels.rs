@@ -139,7 +139,7 @@ fn write_items<'v>(brackets: [u8; 2], items: impl Iterator<Item = (Option<&'v St
     out.push(brackets[0]);
     for (position, (key, item)) in items.enumerate() {
         out.extend((position > 0).then_some(b','));
-        out.extend(key.into_iter().flat_map(|key| key.bytes().chain([b':'])));
+        out.extend(key.into_iter().flat_map(|key| key.bytes().chain(*b":")));
         write_value(item, out);
     }
     out.push(brackets[1]);

@@ -31,7 +31,7 @@ impl Lease {
             return false;
         }
         let spend = |spare: u64| Some(spare.saturating_sub(bytes));
-        let (Ok(had) | Err(had)) = self.spare.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend);
+        let (Ok(had) | Err(had)) = self.spare.try_update(Ordering::Relaxed, Ordering::Relaxed, spend);
         if had >= bytes {
             return true;
         }
@@ -50,7 +50,7 @@ impl Lease {
         let must_yield = self.claim.must_yield();
         let kept = if held == 0 || must_yield { 0 } else { ahead_bytes(held) };
         let cut = |spare: u64| (spare > 2 * kept).then_some(kept);
-        if let Ok(spare) = self.spare.fetch_update(Ordering::Relaxed, Ordering::Relaxed, cut) {
+        if let Ok(spare) = self.spare.try_update(Ordering::Relaxed, Ordering::Relaxed, cut) {
             self.claim.give(spare - kept);
         }
         // A job that keeps its account would otherwise be refused for ever.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_delete, encode_expire, encode_seal};
 use trine_store::index::Matcher;
 use trine_store::limits::{Cutoffs, DeleteSeries};

@@ -1,6 +1,6 @@
 //! Clusters of judges that take one probe a second.
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_protocol::admin::AdminNode;
 
 use super::*;

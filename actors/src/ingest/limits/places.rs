@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use hashbrown::hash_map::EntryRef;
 use trine_store::fair::{Limit, Standing, Verdict};
 use trine_store::generator::is_overflow_series;
 use trine_store::model::tenant::owner_of;
@@ -72,10 +73,17 @@ fn has_overflow_place(bytes_max: u64, standing: Standing) -> bool {
     matches!(overflow_limit(bytes_max).judge(standing, 1), Verdict::Fits | Verdict::Borrows)
 }
 
+fn tenant_in<'t>(tenants: &'t mut HashMap<Arc<str>, Tenant>, name: &str) -> &'t mut Tenant {
+    match tenants.entry_ref(name) {
+        EntryRef::Occupied(known) => known.into_mut(),
+        EntryRef::Vacant(place) => place.insert_with_key(name.into(), Tenant::default()),
+    }
+}
+
 impl Places {
     /// Notes a series that the shard stores already. [`Self::take_over`] follows the last one.
     pub(super) fn add_stored(&mut self, tenant: &str, def: &DefRef<'_>, minute: u32) {
-        let tenant = self.tenants.entry_ref(owner_of(tenant)).or_default();
+        let tenant = tenant_in(&mut self.tenants, owner_of(tenant));
         let weight = HeadStats::weight_of(def.key);
         if tenant.series.insert(def.hash, Place { minute, weight: weight as u32 }).is_none() {
             tenant.weight += weight;
@@ -132,7 +140,7 @@ impl Places {
         let reserve = if may_lend { bytes_max / RESERVE_PART } else { 0 };
         let name = owner_of(name);
         let tenants = self.tenants.len() as u64 + u64::from(!self.tenants.contains_key(name));
-        let tenant = self.tenants.entry_ref(name).or_default();
+        let tenant = tenant_in(&mut self.tenants, name);
         let mut refused = Vec::new();
         for (position, def) in series {
             if let Some(place) = tenant.series.get_mut(&def.hash) {

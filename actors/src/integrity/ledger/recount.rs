@@ -28,13 +28,13 @@ pub(super) enum RecountError {
     #[error("block {file} is in quarantine; verify again once it is healed")]
     Lost { file: String },
     #[error("block {file}")]
-    Block { file: String, source: WorkError },
+    Block { file: String, source: Box<WorkError> },
     #[error(transparent)]
     Damaged(#[from] BlockDamage),
     #[error("list tenants")]
     Tenants(#[source] tsdb::Error),
     #[error("{signal} of tenant {tenant}")]
-    Tenant { signal: &'static str, tenant: Arc<str>, source: WorkError },
+    Tenant { signal: &'static str, tenant: Arc<str>, source: Box<WorkError> },
     #[error("the node is stopping")]
     Stopping,
     #[error(transparent)]
@@ -152,7 +152,7 @@ async fn count_block(
     entry: &BlockEntry,
     pace: &mut Pace,
 ) -> Result<Vec<SealedFacts>, RecountError> {
-    let failed = |source: WorkError| RecountError::Block { file: entry.file.clone(), source };
+    let failed = |source: WorkError| RecountError::Block { file: entry.file.clone(), source: source.into() };
     let dir = crate::shard::directory(&ledger.context.config.data_dir, handle.shard, handle.replica);
     let path = dir.join(BLOCKS_DIR).join(&*entry.local_file());
     let (opening, opened) = (path.clone(), entry.clone());
@@ -197,8 +197,11 @@ async fn count_views(ledger: &NodeLedger, cut: &LedgerCut, books: &Ledger) -> Re
     let tenants = metrics.iter().map(|t| (t.clone(), Signal::Metrics));
     let tenants = tenants.chain(logs.iter().map(|t| (t.clone(), Signal::Logs)));
     for (tenant, signal) in tenants.chain(traces.iter().map(|t| (t.clone(), Signal::Traces))) {
-        let failed =
-            |source: WorkError| RecountError::Tenant { signal: signal.as_str(), tenant: tenant.clone(), source };
+        let failed = |source: WorkError| RecountError::Tenant {
+            signal: signal.as_str(),
+            tenant: tenant.clone(),
+            source: source.into(),
+        };
         let mut count = begin(&pool, view, &tenant, signal, &account).await.map_err(failed)?;
         let total = counts.entry((books.name_of(&tenant).to_owned(), signal)).or_default();
         total.shadowed += dropped(cut, &tenant, signal);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use rand::Rng;
+use rand::RngExt;
 use trine_query::rules::Sample;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Which};
 

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use futures::future::{BoxFuture, poll_fn};
 use futures::stream::{self, BoxStream};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 use trine_query::fragment::Fragment;
 use trine_query::memory::Account;

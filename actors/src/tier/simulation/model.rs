@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_store::model::Signal;
 use trine_store::objects::{BlockEntry, Object, ObjectChange, Objects};
 

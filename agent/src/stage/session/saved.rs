@@ -136,9 +136,9 @@ pub(super) fn read(bytes: &[u8], session: &mut Session) -> Result<(), Damage> {
         }
     }
     let mut first_ns = 0i64;
-    for run in saved.runs.chunks_exact(2).take(RUNS_MAX) {
-        first_ns = first_ns.wrapping_add(run[0]);
-        let last_ns = first_ns.saturating_add(run[1].clamp(0, i64::MAX / 2));
+    for &[step_ns, length_ns] in saved.runs.as_chunks().0.iter().take(RUNS_MAX) {
+        first_ns = first_ns.wrapping_add(step_ns);
+        let last_ns = first_ns.saturating_add(length_ns.clamp(0, i64::MAX / 2));
         if state.repeats.runs.iter().all(|other| other.last_ns < first_ns || last_ns < other.first_ns) {
             state.repeats.runs.push_back(Run { first_ns, last_ns, lines: Default::default() });
         }
@@ -151,7 +151,7 @@ pub(super) fn read(bytes: &[u8], session: &mut Session) -> Result<(), Damage> {
 
 fn restore(saved: SavedHeld, steps: &[Step], labels_key: u64) -> Held {
     fn pairs(flat: &[String]) -> impl Iterator<Item = (&str, &str)> {
-        flat.chunks_exact(2).map(|pair| (pair[0].as_str(), pair[1].as_str()))
+        flat.as_chunks().0.iter().map(|[name, value]| (name.as_str(), value.as_str()))
     }
     let mut entry = Entry { text: saved.text, time_ns: saved.time_ns, ..Entry::default() };
     entry.labels.fill(pairs(&saved.labels));

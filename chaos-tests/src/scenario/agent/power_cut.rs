@@ -2,7 +2,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::stage::{Load, Stage};
@@ -53,7 +53,7 @@ pub async fn agent_power_cut(settings: Settings) -> Result<Report> {
 }
 
 impl Damage {
-    fn apply(self, path: &Path, rng: &mut impl Rng) -> io::Result<()> {
+    fn apply(self, path: &Path, rng: &mut impl RngExt) -> io::Result<()> {
         let mut bytes = std::fs::read(path)?;
         // The file ends in padding, and a tear there would change nothing.
         let used_bytes = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);

@@ -1,7 +1,7 @@
 //! Nodes, shards and copies, minute by minute.
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use trine_actors::meta::{
     Command, META_SHARD, MetaState, MoveRecord, NewOperation, NodeRecord, ReplicaRecord, Reply, Setting, SettingValue,

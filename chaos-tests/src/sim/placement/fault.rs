@@ -1,7 +1,7 @@
 //! What befalls nodes, disks and links.
 use std::collections::BTreeSet;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use trine_actors::meta::META_SHARD;
 

@@ -268,8 +268,8 @@ impl Group {
         let best = points.into_iter().rev().filter(own).find(|at| config.agrees(|r| has(r, *at)));
         let Some(best) = best else { return Ok(()) };
         leader.commit = best;
-        for at in self.committed.len().saturating_sub(1).min(best - 1)..best {
-            let entry = &leader.log[at];
+        let first = self.committed.len().saturating_sub(1).min(best - 1);
+        for (at, entry) in (first..).zip(&leader.log[first..best]) {
             match self.committed.get(at) {
                 Some(known) if known.term != entry.term => {
                     return Violation::found(

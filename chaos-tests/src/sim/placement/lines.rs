@@ -1,7 +1,7 @@
 //! Lines of hot streams: nodes that know more or less of the metadata place them, while streams are spread.
 use std::collections::BTreeMap;
 
-use rand::Rng;
+use rand::RngExt;
 use trine_actors::meta::{Command, META_SHARD};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Slot};

@@ -1,7 +1,7 @@
 //! Requests of operators: they remove and drain nodes, and steer operations.
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::Rng;
+use rand::RngExt;
 use trine_actors::meta::{Command, MetaState, NewOperation, Steering, Work};
 use trine_actors::placement::planner::{Goals, NodeFacts, Policy, ShardFacts, Situation, cannot_drain};
 

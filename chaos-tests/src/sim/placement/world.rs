@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use trine_actors::meta::{Command, META_SHARD, MetaState, NodeRecord};
 

@@ -18,7 +18,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 use trine_test_kit::{Cluster, Http, now_ms, seed, until};
 

@@ -77,9 +77,9 @@ fn deleted_series_are_gone_when_the_answer_comes_and_new_ones_are_seen() {
         assert_eq!(nodes.ask(2, "up").await.0, 1, "written after the deletion");
         nodes.nodes[2].clean_tombstones(PATIENCE).await.unwrap();
         assert!(nodes.nodes.iter().any(|node| node.merged().deleted > 0));
-        for node in 0..3 {
+        for node in &nodes.nodes[..3] {
             until("what was deleted is out of the blocks", || async {
-                nodes.nodes[node].merged().deleted > 0 && nodes.nodes[node].compactions_pending() == 0
+                node.merged().deleted > 0 && node.compactions_pending() == 0
             })
             .await;
         }

@@ -116,10 +116,10 @@ fn a_paused_or_killed_node_that_leads_no_shard_delays_no_query() {
                 nodes.nodes[last].set_paused(true);
             }
             nodes.write_one("up", SERIES).await;
-            for node in 0..last {
+            for (node, asked) in nodes.nodes[..last].iter().enumerate() {
                 for steps in [SMALL, LARGE] {
                     let began = Instant::now();
-                    assert_eq!(count(&nodes.nodes[node].scatter(), node, steps).await.0, SERIES + 1);
+                    assert_eq!(count(&asked.scatter(), node, steps).await.0, SERIES + 1);
                     let took = began.elapsed();
                     assert!(took <= DELAY_MAX, "killed: {is_killed}, node {node}, {steps} steps: {took:?}");
                 }

@@ -1,5 +1,5 @@
 //! Rules, views, tokens, settings and deletions of up to their largest size.
-use rand::Rng;
+use rand::RngExt;
 use reqwest::Method;
 use serde_json::{Map, Value, json};
 use trine_test_kit::{Http, now_ms};
@@ -60,7 +60,7 @@ pub(super) struct Item {
 }
 
 impl Item {
-    pub(super) fn new(kind: Kind, number: usize, rng: &mut impl Rng) -> Self {
+    pub(super) fn new(kind: Kind, number: usize, rng: &mut impl RngExt) -> Self {
         let (places, size_max) = match kind {
             Kind::Rules => (3, (1 << 20) - 300),
             Kind::Views => (50, (16 << 10) - 50),

@@ -3,7 +3,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 use trine_actors::Cluster;
 use trine_actors::cluster::{Wish, WishOptions};

@@ -5,7 +5,7 @@
 use std::fmt::Write;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Samples of a page.
 pub(super) const SAMPLES: u64 = 507;
@@ -32,7 +32,6 @@ enum Piece {
 }
 
 /// The page of one target.
-#[derive(Clone)]
 pub(super) struct Page {
     pieces: Vec<Piece>,
     rng: StdRng,
@@ -56,7 +55,7 @@ impl Page {
 
     /// A copy with other values.
     pub(super) fn with_seed(&self, seed: u64) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), ..self.clone() }
+        Self { pieces: self.pieces.clone(), rng: StdRng::seed_from_u64(seed), count: self.count }
     }
 
     /// Returns the next page and its value of [`COUNTER`].

@@ -14,7 +14,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, Error> {
         _ => None,
     };
     if let Some((rest, unit)) = wide {
-        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        let units = rest.as_chunks().0.iter().copied().map(unit);
         let text: Result<String, _> = char::decode_utf16(units).collect();
         return text.map_err(|_| Error::new((0, 0), "the file is neither UTF-8 nor UTF-16"));
     }

@@ -242,7 +242,7 @@ async fn bucket_volumes(
     // Structured metadata groups a metric query, too, but no volume. So the query groups only by names of stream labels. Metadata
     // of such a name still groups the lines of streams that lack the label.
     let selector = selector_text(matchers);
-    let selector = Some(selector.as_str()).filter(|_| !matchers.is_empty());
+    let selector = (!matchers.is_empty()).then_some(selector.as_str());
     let of_streams = labels(scatter, ctx, selector, query.start_ns, query.end_ns).await?;
     let mut account = Account { completeness: of_streams.completeness, ..Account::default() };
     let request = volume_ask(query, matchers);

@@ -178,7 +178,7 @@ impl Evaluator {
                     self.stop.check()?;
                 }
                 values.clear();
-                values.extend(members.iter().map(|i| series[*i].values[step]).filter(|v| !is_absent(*v)));
+                values.extend(members.iter().map(|i| &series[*i]).map(|s| s.values[step]).filter(|v| !is_absent(*v)));
                 column.push(if values.is_empty() { ABSENT } else { f(step, &mut values) });
             }
             let drop_name = members.iter().any(|i| series[*i].drop_name);

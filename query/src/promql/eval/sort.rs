@@ -53,7 +53,7 @@ fn chunk(text: &[u8]) -> &[u8] {
 }
 
 fn by_number(a: &[u8], b: &[u8]) -> Ordering {
-    let plain = |text: &[u8]| text.iter().position(|b| *b != b'0').map_or(text.len(), |zeros| zeros);
+    let plain = |text: &[u8]| text.iter().position(|b| *b != b'0').unwrap_or(text.len());
     let (short_a, short_b) = (&a[plain(a)..], &b[plain(b)..]);
     short_a.len().cmp(&short_b.len()).then_with(|| short_a.cmp(short_b)).then_with(|| a.len().cmp(&b.len()))
 }

@@ -73,7 +73,7 @@ pub(super) fn run(
 impl Job {
     fn take_next(&self) -> Option<usize> {
         let next = |at: usize| (at < self.shards.len()).then_some(at + 1);
-        self.next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()
+        self.next.try_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()
     }
 
     /// Takes this shard unless somebody has.

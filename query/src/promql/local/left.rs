@@ -52,6 +52,6 @@ impl Left {
 }
 
 fn take(left: &AtomicU64, count: u64) -> Result<()> {
-    let taken = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(count));
+    let taken = left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(count));
     taken.map(drop).map_err(|_| Error::TooManySamples)
 }

@@ -1,5 +1,5 @@
 //! Random spans and queries with few distinct values, so that most queries match some traces and miss others.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use trine_store::model::events::{Event, encode_events};

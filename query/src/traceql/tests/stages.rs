@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::executor::block_on;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
 use trine_store::model::{Scope, Signal, Value, intrinsic};

@@ -109,13 +109,13 @@ impl Lengths {
 
     fn cost(&self, from: usize, last: usize, k: usize) -> u64 {
         let mut half_bits = 0;
-        for bits in from..=last {
+        for (bits, count) in self.counts.iter().enumerate().take(last + 1).skip(from) {
             let of_one = match bits.saturating_sub(k) {
                 0 => 2 * (k as u64 + 1),
                 over @ 1..=4 => 2 * (k as u64 + 1) + ((3 << over) - 2) / 2,
                 _ => 2 * (64 + u64::from(ESCAPE) + 1),
             };
-            half_bits += of_one * u64::from(self.counts[bits]);
+            half_bits += of_one * u64::from(*count);
         }
         half_bits / 2
     }

@@ -2,7 +2,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use trine_agent::line::Labels;

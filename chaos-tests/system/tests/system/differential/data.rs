@@ -2,7 +2,7 @@
 //!
 //! Values are multiples of 1/64, so that sums are exact in whatever order they are made. What the data must not have, because
 //! the servers rightly differ there, is in [`super::rules`].
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use trine_protocol::remote_write::{Label, Sample, TimeSeries};
 

@@ -6,7 +6,7 @@
 mod leaf;
 mod wrap;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

@@ -1,5 +1,5 @@
 //! Requests to delete lines, which both servers get before the first question.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 use trine_test_kit::{Http, until};

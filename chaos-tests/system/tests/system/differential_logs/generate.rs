@@ -1,7 +1,7 @@
 //! Random questions over the data of [`super::data`].
 //!
 //! Stages and functions are taken in turn, so that every run asks for each of them.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

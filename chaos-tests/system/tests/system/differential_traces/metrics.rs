@@ -1,5 +1,5 @@
 //! Metrics queries at random: every function, grouping, second stage, arithmetic and hint.
-use rand::Rng;
+use rand::RngExt;
 
 use super::questions::{Generator, Question};
 use super::rules::Feature;

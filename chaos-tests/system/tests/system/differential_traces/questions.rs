@@ -1,5 +1,5 @@
 //! Searches at random, over the part of TraceQL that both servers answer.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 //! Each request has spans of several traces, and each trace comes in several requests, in any order.
 use std::collections::BTreeMap;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use serde_json::{Value, json};

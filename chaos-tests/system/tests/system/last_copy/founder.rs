@@ -6,8 +6,8 @@ use super::site::Site;
 async fn start(names_itself: bool) -> Site {
     let mut site = Site::new(3, &binary()).await;
     let seeds = [site.nodes[0].addresses.gossip];
-    for n in usize::from(!names_itself)..3 {
-        site.nodes[n] = site.nodes[n].clone().join(&seeds, usize::from(n == 0));
+    for (n, node) in site.nodes.iter_mut().enumerate().take(3).skip(usize::from(!names_itself)) {
+        *node = node.clone().join(&seeds, usize::from(n == 0));
     }
     site.spawn_all(&binary());
     site.settle().await;

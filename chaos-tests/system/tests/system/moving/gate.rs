@@ -62,7 +62,7 @@ impl Gate {
 impl Shared {
     fn refuses(&self, bytes: &[u8]) -> bool {
         bytes.starts_with(self.rule.lock().unwrap().0.as_bytes())
-            && self.refusals.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+            && self.refusals.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
     }
 
     fn lets_pass(&self, bytes: &[u8]) -> bool {

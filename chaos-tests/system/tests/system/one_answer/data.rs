@@ -1,5 +1,5 @@
 //! Lines, spans and samples of one hour, as clients send them: in order, late, repeated, and with many at one time.
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use trine_protocol::remote_write::{Label, Sample, TimeSeries, WriteRequest};

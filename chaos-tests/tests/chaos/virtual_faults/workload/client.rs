@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 use trine_store::model::Signal;
 
@@ -53,7 +53,7 @@ impl Client {
     /// Draws a third of the items, whatever their state is. So deletions overlap.
     pub(super) fn some_numbers(&self) -> Vec<u32> {
         let all = self.numbers();
-        all.choose_multiple(&mut *self.rng.borrow_mut(), all.len().div_ceil(3)).copied().collect()
+        all.sample(&mut *self.rng.borrow_mut(), all.len().div_ceil(3)).copied().collect()
     }
 
     pub(super) async fn work(&self, world: &World) -> Option<()> {

@@ -5,7 +5,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 use trine_actors::meta::META_SHARD;
 

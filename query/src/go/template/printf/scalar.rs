@@ -1,4 +1,7 @@
 //! Texts and numbers in the forms of `printf`'s verbs.
+use std::sync::LazyLock;
+
+use regex::Regex;
 use trine_store::go_string;
 
 use super::Form;
@@ -49,9 +52,11 @@ fn quoted(text: &str, only_ascii: bool) -> String {
     out
 }
 
-/// Behind a letter, Rust escapes the same characters outside of ASCII as Go does.
+/// Go's `unicode.IsPrint`.
 fn is_printable(c: char) -> bool {
-    c.is_ascii_graphic() || format!("a{c}").escape_debug().count() == 2
+    static PRINTABLE: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"[ \pL\pM\pN\pP\pS]").expect("the pattern is valid"));
+    c.is_ascii_graphic() || PRINTABLE.is_match(c.encode_utf8(&mut [0; 4]))
 }
 
 /// An integer by its verb; `None` if integers do not have the verb.

@@ -3,7 +3,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use trine_agent::journal::probe::{self, Found, Reading, VALUE_BYTES_MAX};
 
 use super::real::*;

@@ -1,5 +1,5 @@
 //! Expressions over selectors.
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Generator, Order, Vector};
 use crate::differential::data::{FAMILIES, Family, Kind, SPAN_MS};

@@ -1,5 +1,5 @@
 //! Expressions over expressions.
-use rand::Rng;
+use rand::RngExt;
 
 use super::{COMPARISONS, Generator, Order, Vector};
 use crate::differential::data::Kind;

@@ -90,7 +90,7 @@ async fn each_lost_metric_and_an_external_label_are_named() {
     let names: BTreeSet<&str> = found.map(|set| set["__name__"].as_str()).collect();
     assert!(names.len() > 100, "{names:?}");
     let count = if std::env::var_os("TRINE_LONG").is_some() { names.len() } else { 30 };
-    let drawn = names.into_iter().choose_multiple(&mut rand::rngs::StdRng::seed_from_u64(seed()), count);
+    let drawn = names.into_iter().sample(&mut rand::rngs::StdRng::seed_from_u64(seed()), count);
     for (number, name) in HIDDEN.into_iter().chain(drawn).enumerate() {
         // Other queries cannot show the loss, so they are left out. The first panel keeps the dashboard from being empty.
         let uses = |query: &&Query<'_>| query.series.iter().any(|set| set["__name__"] == name);
