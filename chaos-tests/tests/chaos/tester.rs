@@ -38,9 +38,9 @@ fn is_lost_log(broken: &Broken) -> bool {
     matches!(broken, Broken::Damaged { what } if what.starts_with("wal "))
 }
 
-/// Whether openraft has found a leader whose vote is older than its own log.
+/// Whether openraft has found a new leader whose vote is not newer than its own log.
 pub(crate) fn is_older_vote(broken: &Broken) -> bool {
-    matches!(broken, Broken::Panicked { message } if message.contains("must GE last_leader_log_ids"))
+    matches!(broken, Broken::Panicked { message } if message.contains("must be greater than the leader id"))
 }
 
 #[test]
