@@ -20,7 +20,7 @@ pub(crate) enum WorkError {
     Metrics(#[from] tsdb::Error),
     #[error(transparent)]
     Rows(#[from] rows::Error),
-    /// A snapshot of another replica came in between.
+    /// A merge, an expiry or a snapshot of another replica came in between.
     #[error("the replica's files were replaced meanwhile")]
     Replaced,
     #[error("the replica stopped")]

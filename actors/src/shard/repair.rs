@@ -112,21 +112,24 @@ impl ShardActor {
     }
 
     pub(super) fn start_repair(&mut self, Repair { entry, from, done }: Repair, ctx: &mut Context<Self>) {
+        let before = self.observed.manifest.load_full();
+        let own = entry_of(&before, &entry.file);
+        // A merge or an expiry may have removed the block since the caller looked. That is no damage.
+        let is_gone = own.is_none() && self.state.pending().iter().all(|pending| pending.output() != entry.file);
         // T1: only a live object may take the place of a sound file. The log may have dropped it since the caller looked.
-        let is_eviction = entry_of(&self.observed.manifest.load(), &entry.file)
-            .is_some_and(|own| own.cold != entry.cold)
-            && !self.observed.lost.load().contains_key(&entry.file);
+        let is_eviction =
+            own.is_some_and(|own| own.cold != entry.cold) && !self.observed.lost.load().contains_key(&entry.file);
         let is_stale =
             is_eviction && entry.cold.is_some() && entry.cold.as_ref() != self.state.objects().get(&entry.file);
-        if is_stale {
+        if is_gone || is_stale {
             drop(done);
             return self.start_writing(ctx);
         }
-        if entry_of(&self.observed.manifest.load(), &entry.file).is_some() {
+        if own.is_some() {
             self.unretire(&entry.local_file());
         }
         self.writing = true;
-        let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
+        let (dir, pool) = (self.dir.clone(), self.pool.clone());
         let (addr, resets, opener) = (ctx.address(), self.resets, self.config.opener());
         let (file, files, pending) = (entry.file.clone(), self.files.clone(), self.state.pending().to_vec());
         let work = async move {

@@ -12,7 +12,7 @@ use trine_store::shard::{BLOCKS_DIR, CompactRequest, ProposerTable, ShardConfig,
 use super::*;
 use crate::shard::Awaited;
 use crate::shard::leader_blocks::tests::follower;
-use crate::shard::repair::Lose;
+use crate::shard::repair::{Lose, PutIn};
 use crate::shard::strays::RemoveStrays;
 
 #[derive(Message)]
@@ -121,6 +121,25 @@ fn a_merged_block_waits_for_the_end_of_an_install() {
         drop(installing);
         shard.until("the block is put in", |actor| actor.state.pending().is_empty()).await;
         assert_eq!(shard.on_disk().blocks.len(), 1);
+    });
+}
+
+#[test]
+fn a_file_for_a_block_that_was_merged_meanwhile_is_no_damage() {
+    actix::System::new().block_on(async {
+        let (shard, installing) = Driven::merged_during_install().await;
+        let entry = shard.on_disk().blocks.remove(0);
+        let copy = shard.dir.path().join("copy");
+        std::fs::copy(shard.dir.path().join(BLOCKS_DIR).join(&entry.file), &copy).unwrap();
+        drop(installing);
+        shard.until("the block is put in", |actor| actor.state.pending().is_empty()).await;
+        let merged = shard.on_disk();
+
+        let (done, outcome) = oneshot::channel();
+        shard.addr.send(PutIn { entry, from: Some(copy), done }).await.unwrap();
+        let outcome = outcome.await;
+        assert!(outcome.is_err(), "the handle reports only a dropped reply as replaced: {outcome:?}");
+        assert_eq!(shard.on_disk().blocks, merged.blocks);
     });
 }
 
