@@ -1,8 +1,7 @@
 //! A stream that ends, and lets go of what feeds it, once its keeper is dropped.
 //!
-//! The request body of a call belongs to the connection, which goes on polling it after the caller has given the call up, for as
-//! long as a stopped peer does not answer. openraft's stream of appends reads the log, and shares its state with the stream that
-//! takes its place: after its caller has gone it may be polled no more.
+//! The request body of a call belongs to the connection, which goes on polling it after the caller has given up, for as long
+//! as a stopped peer does not answer. Such a body would still take appends from its source, and keep the log's reader.
 use std::task::Poll;
 
 use futures::stream::{Stream, StreamExt, poll_fn};
