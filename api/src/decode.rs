@@ -5,6 +5,7 @@ pub(crate) mod conflicts;
 pub(crate) mod deltas;
 pub(crate) mod exemplar;
 pub(crate) mod histogram;
+mod lz4;
 pub(crate) mod parts;
 pub(crate) mod series_cache;
 pub(crate) mod snappy;

@@ -159,7 +159,7 @@ pub(crate) fn decode_content(
             Ok(decoder) => decode_all(decoder, bytes_max, held),
             Err(e) => Err(ApiError::BadRequest(format!("decompress the body: {e}"))),
         },
-        "lz4" => decode_all(lz4_flex::frame::FrameDecoder::new(&*body), bytes_max, held),
+        "lz4" => decode_all(super::lz4::Frames::new(&body), bytes_max, held),
         "x-snappy-framed" => decode_all(snap::read::FrameDecoder::new(&*body), bytes_max, held),
         "snappy" if body.starts_with(b"\xff\x06\x00\x00sNaPpY") => {
             decode_all(snap::read::FrameDecoder::new(&*body), bytes_max, held)
