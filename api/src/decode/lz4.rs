@@ -16,6 +16,17 @@ impl<'b> Frames<'b> {
     pub(super) fn new(body: &'b [u8]) -> Self {
         Self { decoder: FrameDecoder::new(body), frames_count: 1 }
     }
+
+    /// Goes on behind an empty block or a skippable frame. The format allows both, and the library refuses them.
+    fn skip(&mut self, error: io::Error) -> io::Result<()> {
+        let bytes = match error.get_ref().and_then(|source| source.downcast_ref()) {
+            Some(Error::InvalidBlockInfo) => 0,
+            Some(Error::SkippableFrame(bytes)) => *bytes as usize,
+            _ => return Err(error),
+        };
+        self.decoder.get_mut().split_off(..bytes).ok_or(io::ErrorKind::UnexpectedEof)?;
+        Ok(())
+    }
 }
 
 impl Read for Frames<'_> {
@@ -25,23 +36,17 @@ impl Read for Frames<'_> {
             match self.decoder.read(buffer) {
                 // Only the end mark can be missing, because the client has flushed its writer without closing it.
                 Err(_) if is_drained => return Ok(0),
-                Err(error) if is_empty_block(&error) => self.frames_count += 1,
+                Err(error) => self.skip(error)?,
                 // Zeros after the last frame are padding, or a second end mark.
-                Ok(0) if !buffer.is_empty() && self.decoder.get_ref().iter().any(|byte| *byte != 0) => {
-                    self.frames_count += 1;
-                }
-                result => return result,
+                Ok(0) if !buffer.is_empty() && self.decoder.get_ref().iter().any(|byte| *byte != 0) => {}
+                Ok(read) => return Ok(read),
             }
+            self.frames_count += 1;
         }
         Err(io::Error::other(format!(
             "it has more than {FRAMES_MAX} LZ4 frames or empty blocks; compress it as one frame"
         )))
     }
-}
-
-/// The format allows a block without bytes. The library refuses it, but can go on behind it.
-fn is_empty_block(error: &io::Error) -> bool {
-    matches!(error.get_ref().and_then(|source| source.downcast_ref()), Some(Error::InvalidBlockInfo))
 }
 
 #[cfg(test)]
@@ -72,6 +77,13 @@ mod tests {
         assert_eq!(decode(&[&first, &frame(""), &frame("second")]).unwrap(), "first second");
         let (header, blocks) = first.split_at(HEADER_BYTES);
         assert_eq!(decode(&[header, &EMPTY_BLOCK, blocks]).unwrap(), "first ");
+    }
+
+    #[test]
+    fn a_skippable_frame_is_skipped() {
+        let skippable = b"\x50\x2a\x4d\x18\x02\0\0\0ab";
+        assert_eq!(decode(&[skippable, &frame("a"), skippable, &frame("b"), skippable]).unwrap(), "ab");
+        assert!(decode(&[&frame("a"), &skippable[..skippable.len() - 1]]).is_err());
     }
 
     #[test]
