@@ -303,6 +303,10 @@ pub struct Entry {
     pub structured_metadata: Vec<String>,
     #[prost(string, repeated, tag = "5")]
     pub parsed: Vec<String>,
+    /// Place among the entries of one time: a hash of the stream's labels, before the query has removed any.
+    /// Tails and nodes of 0.3.0 do not send it.
+    #[prost(fixed64, optional, tag = "6")]
+    pub stream_order: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -446,6 +450,15 @@ mod tests {
         let fixture = Bytes::from_static(b"\x08\x01\x1a\x02\x30\x05");
         assert_eq!(bucket_bytes(&fixture), 5);
         assert_eq!(encode_request(Ask::Metric(MetricAsk { bucket_bytes: 5, ..MetricAsk::default() })).payload, fixture);
+    }
+
+    #[test]
+    fn an_entry_has_its_format_with_and_without_the_order_of_its_stream() {
+        for (fixture, stream_order) in [(&b"\x1a\x01a"[..], None), (b"\x1a\x01a\x31\x05\0\0\0\0\0\0\0", Some(5))] {
+            let entry = Entry { line: "a".to_owned(), stream_order, ..Entry::default() };
+            assert_eq!(Entry::decode(fixture).unwrap(), entry);
+            assert_eq!(entry.encode_to_vec(), fixture);
+        }
     }
 
     #[test]

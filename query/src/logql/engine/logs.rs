@@ -75,15 +75,22 @@ pub(crate) async fn values(
     ask(scatter, ctx, Ask::Values(request), take).await.map(drop)
 }
 
+/// An entry that waits for the cut.
+struct Candidate {
+    /// Position in [`Merge::streams`].
+    stream: usize,
+    /// [`stream_order`] by which its node has cut. The merge must use the same, or the placement of shards would choose the entries.
+    order: u64,
+    entry: LogEntry,
+}
+
 struct Merge {
     direction: Direction,
     limit: usize,
     /// Every label set once; entries refer to it.
     streams: Vec<Labels>,
-    /// [`stream_order`] of each.
-    orders: Vec<u64>,
     positions: HashMap<Bytes, usize>,
-    entries: Vec<(usize, LogEntry)>,
+    entries: Vec<Candidate>,
     /// For the entries.
     held: Charge,
     /// For the label sets.
@@ -97,7 +104,6 @@ impl Merge {
             direction,
             limit,
             streams: Vec::new(),
-            orders: Vec::new(),
             positions: HashMap::new(),
             entries: Vec::new(),
             held,
@@ -114,7 +120,6 @@ impl Merge {
                     let labels = Labels::decode(&bytes).map_err(|e| corrupt("LogQL entries", &e.to_string()))?;
                     // Key, label set and stream of the answer.
                     self.held_streams.add(3 * labels_bytes(&labels))?;
-                    self.orders.push(stream_order(&labels));
                     self.streams.push(labels);
                     // A copy, since the bytes keep their whole frame.
                     self.positions.insert(Bytes::copy_from_slice(&bytes), self.streams.len() - 1);
@@ -123,16 +128,17 @@ impl Merge {
             });
         }
         for entry in frame.entries {
-            let Some(stream) = streams.get(entry.stream as usize) else {
+            let Some(&stream) = streams.get(entry.stream as usize) else {
                 return Err(corrupt("LogQL entries", "entry of an unknown stream"));
             };
+            let order = entry.stream_order.unwrap_or_else(|| stream_order(&self.streams[stream]));
             let entry = log_entry(entry)?;
             self.held.add(entry.weight())?;
-            self.entries.push((*stream, entry));
+            self.entries.push(Candidate { stream, order, entry });
         }
         if self.entries.len() > self.limit.saturating_mul(2).saturating_add(SLACK) {
             self.cut();
-            self.held.set(self.entries.iter().map(|(_, entry)| entry.weight()).sum())?;
+            self.held.set(self.entries.iter().map(|found| found.entry.weight()).sum())?;
         }
         Ok(())
     }
@@ -140,19 +146,18 @@ impl Merge {
     /// Sorts and keeps the first `limit` entries. Entries of one stream and time come from one shard, which sends them in the
     /// query's direction, so they stay as they are.
     fn cut(&mut self) {
-        let (orders, streams) = (&self.orders, &self.streams);
-        self.entries.sort_by(|(a_stream, a), (b_stream, b)| {
+        self.entries.sort_by(|a, b| {
             let by_time = match self.direction {
-                Direction::Forward => a.time_ns.cmp(&b.time_ns),
-                Direction::Backward => b.time_ns.cmp(&a.time_ns),
+                Direction::Forward => a.entry.time_ns.cmp(&b.entry.time_ns),
+                Direction::Backward => b.entry.time_ns.cmp(&a.entry.time_ns),
             };
-            by_time.then_with(|| orders[*a_stream].cmp(&orders[*b_stream]))
+            by_time.then(a.order.cmp(&b.order))
         });
         order_ties(
             &mut self.entries,
-            |a, b| (a.1.time_ns, orders[a.0]) == (b.1.time_ns, orders[b.0]),
-            |(stream, entry)| labels_text(&streams[*stream], entry),
-            |a, b| a.0 == b.0 && a.1.has_labels_of(&b.1),
+            |a, b| (a.entry.time_ns, a.order) == (b.entry.time_ns, b.order),
+            |found| labels_text(&self.streams[found.stream], &found.entry),
+            |a, b| a.stream == b.stream && a.entry.has_labels_of(&b.entry),
         );
         self.entries.truncate(self.limit);
     }
@@ -162,10 +167,10 @@ impl Merge {
         if query.interval_ns > 0 {
             self.thin(query.interval_ns);
         }
-        self.held.set(self.entries.iter().map(|(_, entry)| entry.weight()).sum())?;
+        self.held.set(self.entries.iter().map(|found| found.entry.weight()).sum())?;
         let mut streams: Vec<LogStream> =
             self.streams.into_iter().map(|labels| LogStream { labels, entries: Vec::new() }).collect();
-        for (stream, entry) in self.entries {
+        for Candidate { stream, entry, .. } in self.entries {
             streams[stream].entries.push(entry);
         }
         streams.retain(|s| !s.entries.is_empty());
@@ -177,7 +182,7 @@ impl Merge {
     /// Keeps entries that are at least `interval_ns` away from the one kept before.
     fn thin(&mut self, interval_ns: i64) {
         let mut last: Option<i64> = None;
-        self.entries.retain(|(_, entry)| {
+        self.entries.retain(|Candidate { entry, .. }| {
             let keep = last.is_none_or(|last| entry.time_ns.abs_diff(last) >= interval_ns.unsigned_abs());
             if keep {
                 last = Some(entry.time_ns);
@@ -207,4 +212,22 @@ pub(super) fn pairs(flat: Vec<String>) -> Result<Vec<(String, String)>> {
         out.push((name, value));
     }
     Ok(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::Account;
+
+    #[test]
+    fn entries_from_a_node_of_the_third_release_are_ordered_by_their_labels() {
+        let labels = Labels::from_pairs([("app", "x")]).unwrap();
+        let order = stream_order(&labels);
+        let entry = |line: &str, stream_order| Entry { line: line.to_owned(), stream_order, ..Entry::default() };
+        let entries = vec![entry("c", Some(order + 1)), entry("b", None), entry("a", Some(order - 1))];
+        let mut merge = Merge::new(Direction::Forward, 2, Account::unbounded().open());
+        merge.add(Entries { streams: vec![Bytes::copy_from_slice(labels.as_bytes())], entries }).unwrap();
+        merge.cut();
+        assert_eq!(Vec::from_iter(merge.entries.iter().map(|found| &found.entry.line)), ["a", "b"]);
+    }
 }

@@ -4,15 +4,16 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use trine_store::model::Labels;
 
+use super::first::Found;
 use super::reply::Replies;
 use crate::error::Result;
 use crate::logql::answer::LogEntry;
 use crate::logql::fragment::{Entries, Entry, FRAME_BYTES, Reply};
 
-pub(super) fn send(replies: &mut Replies<'_, '_>, found: impl IntoIterator<Item = (Labels, LogEntry)>) -> Result<()> {
+pub(super) fn send(replies: &mut Replies<'_, '_>, found: Vec<Found>) -> Result<()> {
     let mut framer = Framer::default();
-    for (labels, entry) in found {
-        framer.push(labels, entry);
+    for Found { labels, entry, stream, .. } in found {
+        framer.push(labels, entry, Some(stream));
         if framer.is_full() {
             replies.send(Reply::Entries(framer.take()))?;
         }
@@ -29,7 +30,7 @@ pub(super) struct Framer {
 }
 
 impl Framer {
-    pub(super) fn push(&mut self, labels: Labels, entry: LogEntry) {
+    pub(super) fn push(&mut self, labels: Labels, entry: LogEntry, stream_order: Option<u64>) {
         let Self { frame, positions, bytes } = self;
         let stream = *positions.entry(labels).or_insert_with_key(|labels| {
             *bytes += labels.as_bytes().len();
@@ -40,7 +41,8 @@ impl Framer {
         let flat = |pairs: Vec<(String, String)>| pairs.into_iter().flat_map(|(n, v)| [n, v]).collect::<Vec<_>>();
         let (structured_metadata, parsed) = (flat(entry.structured_metadata), flat(entry.parsed));
         *bytes += structured_metadata.iter().chain(&parsed).map(|t| t.len() + 2).sum::<usize>();
-        frame.entries.push(Entry { stream, time_ns: entry.time_ns, line: entry.line, structured_metadata, parsed });
+        let (time_ns, line) = (entry.time_ns, entry.line);
+        frame.entries.push(Entry { stream, time_ns, line, structured_metadata, parsed, stream_order });
     }
 
     pub(super) fn bytes(&self) -> usize {

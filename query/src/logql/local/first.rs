@@ -16,7 +16,7 @@ pub(super) struct Found {
     pub(super) labels: Labels,
     pub(super) entry: LogEntry,
     /// [`crate::logql::answer::stream_order`] of the stream.
-    stream: u64,
+    pub(super) stream: u64,
     /// Place in the order of arrival among entries of one stream and time.
     arrival: u64,
 }

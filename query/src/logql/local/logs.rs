@@ -42,7 +42,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &LogsAsk) -> Result<()> {
         first.absorb(lane.first)
     })?;
     let (found, _held) = first.finish()?;
-    send(&mut job.replies, found.into_iter().map(|found| (found.labels, found.entry)))
+    send(&mut job.replies, found)
 }
 
 /// A time as a number that is greater the earlier the answer has it.

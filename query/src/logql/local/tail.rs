@@ -89,7 +89,7 @@ fn evaluate(
             pace.line(selector.pipeline.work_bytes(line.len()))?;
             if selector.pipeline.process(&mut line, labels, row.time_ns())? {
                 let left = labels.changed_stream().unwrap_or_else(|| stream.clone());
-                framer.push(left, labels.to_entry(row.time_ns(), &line));
+                framer.push(left, labels.to_entry(row.time_ns(), &line), None);
                 held.set(framer.bytes() as u64)?;
             }
         }

@@ -140,6 +140,25 @@ proptest! {
     }
 
     #[test]
+    fn a_limit_keeps_the_same_lines_if_stream_labels_are_dropped(rows in rows(), spread in 0u8..8, limit in 1usize..30, backward: bool) {
+        let direction = if backward { Direction::Backward } else { Direction::Forward };
+        let ask = |query: &str, spread: u8| {
+            let query = log_query(query, T0 * S, T0 * S + 40, 0, limit, direction);
+            let answer = block_on(query_range(&cluster(&rows, spread).0, &ctx(), &query)).unwrap();
+            let LogValue::Streams(streams) = answer.value else { panic!("no streams") };
+            Vec::from_iter(streams.into_iter().flat_map(|stream| stream.entries).map(|entry| entry.line))
+        };
+        let mut whole = ask("{app=\"x\"}", 0);
+        whole.sort();
+        for query in ["{app=\"x\"} | drop app", "{app=\"x\"} | drop s"] {
+            let mut lines = ask(query, spread);
+            prop_assert_eq!(&lines, &ask(query, 0), "{}", query);
+            lines.sort();
+            prop_assert_eq!(&lines, &whole, "{}", query);
+        }
+    }
+
+    #[test]
     fn metric_queries_do_not_depend_on_the_shards(rows in rows(), spread in 1u8..8) {
         let (one, _) = cluster(&rows, 0);
         let (several, _) = cluster(&rows, spread);
