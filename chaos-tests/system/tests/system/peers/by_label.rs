@@ -70,13 +70,21 @@ async fn compare(cluster: &Cluster, token: &str, stage: &str, questions: &[Quest
 /// Keeps some traces with their lines, and lets all others expire.
 async fn keep_some(cluster: &Cluster, traces: &[String]) {
     admin(&cluster.http, "", Method::PATCH, "/admin/v1/settings", json!({"settings": {"retention.delay": "0s"}})).await;
-    for tenant in [SHARED, SOLO] {
+    let mut wholly_hidden = Vec::new();
+    for tenant in [SOLO, SHARED] {
         set(cluster, tenant, json!({"retention.kept": "900d"})).await;
         let headers = [("x-scope-orgid", tenant), ("content-type", "application/json")];
         for id in traces {
-            let body = json!({"with_logs": r#"{app="traced"}"#}).to_string();
+            // A tenant that lacks a trace keeps none of its lines, so the other one must not keep the visible ones.
+            let lines =
+                if wholly_hidden.contains(&id) { r#"{app="traced", team!="shop"}"# } else { r#"{app="traced"}"# };
+            let body = json!({"with_logs": lines}).to_string();
             let reply = cluster.http.post(&format!("/trine/v1/keep/traces/{id}"), &headers, body.into()).await;
-            assert!(reply.status == 200 || (reply.status, tenant) == (404, SOLO), "{}", reply.text());
+            if (reply.status, tenant) == (404, SOLO) {
+                wholly_hidden.push(id);
+            } else {
+                assert_eq!(reply.status, 200, "{}", reply.text());
+            }
         }
         set(cluster, tenant, json!({"retention.traces": "1h", "retention.logs": "1h"})).await;
     }

@@ -1,5 +1,5 @@
 //! The data of the differential tests, spread over three teams. Hidden names, values and lines have a marker.
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
@@ -15,6 +15,9 @@ pub(super) const SOLO: &str = "tenant-solo";
 pub(super) const MARKER: &str = "zq7hidden";
 /// The first team is visible. The last one lacks the label of the selectors.
 pub(super) const TEAMS: [(&str, &str); 3] = [("team", "shop"), ("team", "shop-zq7hidden"), ("zq7hidden", "shop")];
+
+/// For the id of each trace, the team and the start in ns of its first span. A visible span goes before the hidden ones.
+type Traces = BTreeMap<String, (usize, i64)>;
 
 fn tenants_of(team: usize) -> &'static [&'static str] {
     if team == 0 { &[SHARED, SOLO] } else { &[SHARED] }
@@ -51,7 +54,7 @@ pub(super) async fn write(http: &Http, start_s: i64, rng: &mut StdRng) -> Vec<St
         write_samples(http, team, start_s * 1000, rng).await;
         write_lines(http, team, start_s * 1_000_000_000, &traces, rng).await;
     }
-    traces
+    traces.into_keys().collect()
 }
 
 async fn write_samples(http: &Http, team: usize, start_ms: i64, rng: &mut StdRng) {
@@ -74,7 +77,7 @@ async fn write_samples(http: &Http, team: usize, start_ms: i64, rng: &mut StdRng
     post_samples(http, team, WriteRequest { timeseries: series.collect(), metadata }).await;
 }
 
-async fn write_lines(http: &Http, team: usize, start_ns: i64, traces: &[String], rng: &mut StdRng) {
+async fn write_lines(http: &Http, team: usize, start_ns: i64, traces: &Traces, rng: &mut StdRng) {
     let mut streams = Vec::new();
     for mut stream in differential_logs::data::generate(start_ns, rng).into_iter().flat_map(|batch| batch.streams) {
         stream.labels.insert(TEAMS[team].0.to_owned(), TEAMS[team].1.to_owned());
@@ -88,9 +91,12 @@ async fn write_lines(http: &Http, team: usize, start_ns: i64, traces: &[String],
         });
         streams.push(json!({"stream": stream.labels, "values": Vec::from_iter(values)}));
     }
-    let lines = (0..).zip(traces).skip(team).step_by(2).map(
-        |(n, id)| json!([(start_ns + n * 7_000_000_000).to_string(), marked(team, "order paid"), {"trace_id": id}]),
-    );
+    // Only lines near their trace are kept with it. At the time of a visible span, hidden spans do not decide that.
+    let lines = traces
+        .iter()
+        .skip(team)
+        .step_by(2)
+        .map(|(id, (_, time_ns))| json!([time_ns.to_string(), marked(team, "order paid"), {"trace_id": id}]));
     let labels =
         json!({"app": "traced", "service_name": "shop", "pod": marked(team, "p"), TEAMS[team].0: TEAMS[team].1});
     streams.push(json!({"stream": labels, "values": Vec::from_iter(lines)}));
@@ -104,8 +110,8 @@ fn attribute(key: &str, value: &str) -> Value {
 }
 
 /// Gives each span to a team by its id, so that most traces cross teams.
-async fn write_spans(http: &Http, start_s: i64, rng: &mut StdRng) -> Vec<String> {
-    let mut traces = BTreeSet::new();
+async fn write_spans(http: &Http, start_s: i64, rng: &mut StdRng) -> Traces {
+    let mut traces = Traces::new();
     for request in differential_traces::spans::requests(start_s * 1000, 0.9, rng) {
         for (team, (_, namespace)) in TEAMS.into_iter().enumerate() {
             let mut request = request.clone();
@@ -117,14 +123,18 @@ async fn write_spans(http: &Http, start_s: i64, rng: &mut StdRng) -> Vec<String>
                     attributes[0] = attribute("service.name", MARKER);
                 }
                 let spans = resource["scopeSpans"][0]["spans"].as_array_mut().unwrap();
-                traces.extend(spans.iter().map(|span| span["traceId"].as_str().unwrap().to_owned()));
                 spans.retain(|span| team_of(span) == team);
+                for span in spans.iter() {
+                    let place = (team, span["startTimeUnixNano"].as_str().unwrap().parse().unwrap());
+                    let first = traces.entry(span["traceId"].as_str().unwrap().to_owned()).or_insert(place);
+                    *first = place.min(*first);
+                }
                 spans.iter_mut().filter(|_| team > 0).for_each(hide);
             }
             post(http, team, "/v1/traces", &request).await;
         }
     }
-    traces.into_iter().collect()
+    traces
 }
 
 /// Some traces are wholly hidden, and some wholly visible.
