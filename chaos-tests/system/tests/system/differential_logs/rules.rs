@@ -186,7 +186,8 @@ fn same_without_origins(request: &Request, ours: &Answer, theirs: &Answer) -> bo
         Some(Answer::Streams(streams))
     };
     let (Some(ours), Some(theirs)) = (without(ours), without(theirs)) else { return false };
-    ours.same_as(&theirs).is_ok() || same_before_limit(request, &ours, &theirs)
+    // The same answer may also have equal lines of one time.
+    same_before_limit(request, &ours, &theirs) || same_once(request, &ours, &theirs)
 }
 
 /// In `| logfmt | __error__="" | status > 1`, Loki tests a parsed `status` while it parses, so the filter on errors sees the
@@ -284,5 +285,19 @@ fn no_rule_excuses_other_lines_or_values() {
         (series("{}", "2"), series("{}", "1"), false),
     ] {
         assert_eq!(matches!(judge(&request, &ours, &theirs), Verdict::ByRule(_)), is_excused, "{ours:?} {theirs:?}");
+    }
+}
+
+#[test]
+fn an_answer_may_have_other_origins_and_equal_lines_at_once() {
+    let answer = |texts: &[&str], origin: &str| {
+        let line =
+            |text: &&str| Line { time_ns: 1, line: (*text).to_owned(), labels: format!(r#"{origin}={{"a":"b"}}"#) };
+        Answer::Streams(vec![("{}".to_owned(), texts.iter().map(line).collect())])
+    };
+    let (request, theirs) = (Request::plain("/", &[]), answer(&["x"], "parsed"));
+    for (texts, is_excused) in [(["x", "x"], true), (["x", "y"], false)] {
+        let verdict = judge(&request, &answer(&texts, "structuredMetadata"), &theirs);
+        assert_eq!(matches!(verdict, Verdict::ByRule(_)), is_excused, "{texts:?}");
     }
 }
