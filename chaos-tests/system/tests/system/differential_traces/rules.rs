@@ -23,14 +23,16 @@
 //! - **shown**: Tempo shows an attribute of a condition only where this condition holds, of an array only the element, and
 //!   `nil` where there is none. Of several events or links it shows any. Trine shows more.
 //! - **elements**: Tempo also shows the elements of an array that fulfil a condition on another attribute. Trine shows only
-//!   those that fulfil one on the array.
+//!   those that fulfil one on the array, and leaves the array out if none does.
 //! - **types**: Trine shows an array as a text, and all values of a name as texts if their types differ: these are
 //!   compared by their texts.
 //! - **siblings**: Tempo numbers siblings as they arrived, Trine by time: nested-set numbers are not compared.
 //! - **rootless**: Tempo sees no relation between spans of a trace whose root has not arrived: such traces are left out of
 //!   the answers to structural queries.
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -154,7 +156,27 @@ fn shows(ours: &Value, theirs: &Map<String, Value>, question: &Question) -> bool
             || of_events(key)
             || is_shown_as(ours, theirs)
             || is_element(ours, theirs)
+            || ours.is_null() && fails_all_conditions(key, theirs, question)
     })
+}
+
+/// Whether the query has conditions on the array `key`, and no element that Tempo shows fulfils one (rule `elements`).
+fn fails_all_conditions(key: &str, shown: &Value, question: &Question) -> bool {
+    static CONDITION: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r#"span\.(list|numbers) (=~|=|<|>) "?(\w+)"#).unwrap());
+    let query = question.parameters.iter().find(|(name, _)| name == "q").map_or("", |(_, query)| query);
+    let conditions = CONDITION.captures_iter(query).map(|found| found.extract::<3>().1);
+    let conditions: Vec<[&str; 3]> = conditions.filter(|[name, ..]| *name == key).collect();
+    let elements = shown["arrayValue"]["values"].as_array().map_or(std::slice::from_ref(shown), Vec::as_slice);
+    // All numbers have one digit, so their texts have their order.
+    let fulfils = |element: String| {
+        conditions.iter().any(|&[_, operator, value]| match operator {
+            "<" => element.as_str() < value,
+            ">" => element.as_str() > value,
+            _ => element == value,
+        })
+    };
+    !conditions.is_empty() && !elements.iter().map(scalar_text).any(fulfils)
 }
 
 /// Whether our value is theirs, or its text (rule `types`).
@@ -169,4 +191,19 @@ fn scalar_text(value: &Value) -> String {
 
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+#[test]
+fn an_array_may_be_left_out_only_if_no_element_fulfils_a_condition() {
+    let theirs = serde_json::json!({"numbers": {"arrayValue": {"values": [{"intValue": "0"}, {"intValue": "1"}]}}});
+    for (query, is_excused) in [
+        ("{ span.numbers > 1 || span.a != 5 }", true),
+        ("{ span.numbers > 1 || span.numbers = 0 }", false),
+        ("{ span.numbers < 1 }", false),
+        ("{ span.a != 5 } | select(span.numbers)", false),
+    ] {
+        let parameters = vec![("q".to_owned(), query.to_owned())];
+        let question = Question { path: "/api/search".to_owned(), parameters, features: Vec::new() };
+        assert_eq!(shows(&Value::Null, theirs.as_object().unwrap(), &question), is_excused, "{query}");
+    }
 }
