@@ -29,7 +29,8 @@ fn import_line(from: &str, to: &str, midnight_ms: i64) -> String {
 
 #[tokio::test]
 async fn each_recorded_line_arrives_once_through_ten_kills() {
-    each_line_arrives_once(&Source::replaying("loki").await).await;
+    // Loki 3.4 finds `error` inside other words, and Trine does not.
+    each_line_arrives_once(&Source::replaying("loki").await, "error").await;
 }
 
 #[tokio::test]
@@ -39,8 +40,16 @@ async fn each_line_of_a_real_loki_arrives_once_through_ten_kills() {
     let (loki, _process) = peer::start_with(&program, dir.path(), &format!("{QUICK}\n{AGGREGATING}")).await;
     let source = Source::recording("loki", loki.base(), midnight_ms()).await;
     fill(&loki, source.time_ms).await;
-    each_line_arrives_once(&source).await;
+    each_line_arrives_once(&source, &level_of_terror(&loki, source.time_ms).await).await;
     source.save();
+}
+
+/// The level that this Loki has found in the lines with `terror`, which depends on its version.
+async fn level_of_terror(loki: &Http, midnight_ms: i64) -> String {
+    let [start, end] = [-1, 1].map(|hours| ((midnight_ms + hours * HOUR_MS) / 1000).to_string());
+    let parameters = [("query", r#"{app="cart"} |= "terror""#), ("start", &start), ("end", &end)];
+    let answer = loki.get("/loki/api/v1/query_range", &parameters).await.success().unwrap().json();
+    answer["data"]["result"][0]["stream"]["detected_level"].as_str().unwrap().to_owned()
 }
 
 /// Stores the lines in chunks, because Loki looks for old lines only there.
@@ -66,7 +75,7 @@ async fn fill(loki: &Http, midnight_ms: i64) {
     .await;
 }
 
-async fn each_line_arrives_once(source: &Source) {
+async fn each_line_arrives_once(source: &Source, level_in_loki: &str) {
     let node = keeping_node().await;
     let gate = Gate::before(&node.url).await;
     let line = import_line(&source.url, &gate.url, source.time_ms);
@@ -100,9 +109,8 @@ async fn each_line_arrives_once(source: &Source) {
 
     run(import("--tenant some --match {app=\"cart\"}|=\"terror\""), 0).await;
     all.only(|line| line.text.contains("terror")).assert_stored(&node, "some").await;
-    // Trine's own rules find no level in these lines.
     let exported = data::export(&node, "some").await;
-    assert_eq!(exported[0]["metadata"]["detected_level"], "error");
+    assert_eq!(exported[0]["metadata"]["detected_level"], level_in_loki);
 }
 
 #[tokio::test]
