@@ -13,7 +13,8 @@ jobs:
     permissions: {contents: write, packages: write}
     runs-on: ubuntu-latest
     container: {image: "rust:1.100-bookworm"}
-    timeout-minutes: 120
+    # On 2 cores, each of the two builds takes up to 50 minutes.
+    timeout-minutes: 240
     defaults:
       run: {shell: bash}
     env:
