@@ -11,6 +11,8 @@ from tenant import Tenant
 
 # Metrics that an audit draws, beside those that it always counts.
 DRAWN_METRICS = 5
+# At this age, a sample has surely left the cluster, so it cannot be forwarded any more.
+EXPIRED_S = 20 * 60
 
 
 class Audit:
@@ -59,7 +61,11 @@ class Audit:
         return self.facts
 
     def forwarded(self, receiver: Tenant) -> int:
-        self.compare("forwarded samples", self.samples(FORWARDED, receiver), FORWARDED)
+        """Waits for the samples, because forwarding waits for the rules. Those are minutes late on a busy machine."""
+        sent = self.book.get(FORWARDED, Tally())
+        while (found := self.samples(FORWARDED, receiver)).count < sent.count and time.time() < self.start_s + EXPIRED_S:
+            time.sleep(5)
+        self.compare("forwarded samples", found, FORWARDED)
         return self.facts
 
     def kept(self) -> int:

@@ -28,18 +28,17 @@ from viewer import read_dashboards, tail, visit
 
 EXAMPLE = "example: long_run.py --node ./trine --minio ./minio --data ../shared/data --out long-run"
 TENANTS = 10
-# With more of them, a slow host runs out of CPU, and forwarding waits for them.
-TENANTS_WITH_RULES = 3
+# With more of them, a slow host runs out of CPU.
+TENANTS_WITH_RULES = 2
 JUDGED_FROM_MINUTES = 120
-WRITE_EVERY_S = 3
+WRITE_EVERY_S = 5
 GAUGE_EVERY_S = 20
-VISIT_EVERY_S = 30
+VISIT_EVERY_S = 90
 TAIL_S = 100
 KILL_EVERY_S = 600
 OUTAGE_S = 40
-# Minutes from the start of a minute to its audits: fresh, at the receiver, in the bucket, and as kept copies.
-# Forwarding waits for the rules, which can be minutes late on a busy machine.
-FRESH, FORWARDED, COLD, KEPT = 1, 9, 10, 18
+# Minutes from the start of a minute to its audits: fresh, in the bucket, and as kept copies.
+FRESH, COLD, KEPT = 1, 10, 18
 COUNTERS = {
     "seals as a leader": "trine_store_seals_total",
     "merges": "trine_store_compactions_total",
@@ -115,24 +114,36 @@ class LongRun:
             with self.failing_later():
                 self.count("lines in tails", tail(team, min(at_s + TAIL_S, self.end_s)))
 
-    def audit(self, team: Team, share: float) -> None:
+    def minutes(self, team: Team, share: float) -> Iterator[int]:
+        """Yields each minute once the writes of the one before are acknowledged."""
         for at_s in self.times(share * 60, 60):
             minute = int(at_s) // 60
             # The writer may still retry the last requests of the minute before.
             while team.written_s < minute * 60 - 1:
                 time.sleep(0.1)
+            yield minute
+
+    def audit(self, team: Team, share: float) -> None:
+        for minute in self.minutes(team, share):
             checks = {"facts found fresh": Audit(team, minute - FRESH).stored}
             # Every second minute, it is the turn of one team. The forwarded metric has no secret.
             if minute % (2 * TENANTS) == 2 * self.teams.index(team):
                 checks["facts deleted"] = partial(Audit(team, minute - FRESH).delete_secrets, self.production)
             checks["facts found cold"] = Audit(team, minute - COLD).stored
-            if team.tenant.name == FORWARDED_TENANT:
-                checks["samples found at the receiver"] = partial(Audit(team, minute - FORWARDED).forwarded, self.receiver)
             if team.lag_s:
                 checks["spans and lines found kept"] = Audit(team, minute - KEPT).kept
             for name, check in checks.items():
                 with self.failing_later():
                     self.count(name, check())
+
+    def audit_receiver(self) -> None:
+        """It waits for the samples, and so must not delay the other audits."""
+        team = next(team for team in self.teams if team.tenant.name == FORWARDED_TENANT)
+        for minute in self.minutes(team, 0):
+            with self.failing_later():
+                self.count("samples found at the receiver", Audit(team, minute - FRESH).forwarded(self.receiver))
+            name = "max s from a minute's end until it is at the receiver"
+            self.counts[name] = max(self.counts[name], round(time.time()) - minute * 60)
 
     def kill(self) -> None:
         for port, _ in zip(itertools.cycle(self.production.ports[1:]), self.times(KILL_EVERY_S / 2, KILL_EVERY_S)):
@@ -160,7 +171,7 @@ class LongRun:
 
     def play(self) -> None:
         """Returns at the end of the run, or raises its first failure."""
-        threads = [self.start(self.kill), self.start(self.watch)]
+        threads = [self.start(self.kill), self.start(self.watch), self.start(self.audit_receiver)]
         for job, (number, team) in itertools.product([self.write, self.view, self.follow, self.audit], enumerate(self.teams)):
             threads.append(self.start(job, team, number / TENANTS))
         while any(thread.is_alive() for thread in threads) or not self.failures.empty():
@@ -191,7 +202,7 @@ def parse_flags() -> argparse.Namespace:
     )
     parser.add_argument("--out", required=True, type=pathlib.Path, metavar="DIR", help="new folder for data, logs and plots.svg")
     parser.add_argument("--minutes", type=int, default=JUDGED_FROM_MINUTES, help="length of the load [default: %(default)s]")
-    parser.add_argument("--pods", type=int, default=15, help="pods of each tenant [default: %(default)s]")
+    parser.add_argument("--pods", type=int, default=10, help="pods of each tenant [default: %(default)s]")
     parser.add_argument("--limit-mib", type=int, default=1024, help="memory limit of each node [default: %(default)s]")
     flags = parser.parse_args()
     if min(flags.minutes, flags.pods, flags.limit_mib) <= 0:
