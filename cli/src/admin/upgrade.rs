@@ -61,8 +61,8 @@ fn text(upgrade: &AdminUpgrade, now_ms: i64) -> String {
     } else {
         let left_ms = upgrade.finalize_unix_ms.map_or(0, |at_ms| (at_ms as i64).saturating_sub(now_ms).max(0));
         format!(
-            "level {} starts automatically in {} h, and no node can return to the release before then; `trine admin upgrade \
-             finalize` does it now, `trine admin upgrade hold` prevents it",
+            "level {} starts automatically in {} h, and after that no node can return to the previous release; `trine admin \
+             upgrade finalize` does it now, `trine admin upgrade hold` prevents it",
             upgrade.newest_level,
             (left_ms + 3_599_999) / 3_600_000
         )
@@ -95,7 +95,7 @@ mod tests {
             (upgrade(2, false, None), "nothing to do"),
             (upgrade(1, false, Some("runs 0.1.0; install the new release there")), "until every node is ready"),
             (upgrade(1, true, None), "an operator holds"),
-            (upgrade(1, false, None), "starts automatically in 2 h"),
+            (upgrade(1, false, None), "starts automatically in 2 h, and after that no node can return"),
         ] {
             let text = text(&upgrade, 1);
             assert!(text.contains(part) && text.contains("n1"), "{text}");
