@@ -120,16 +120,29 @@ impl Stage {
 
     /// Waits until all writers wait for a release, and the agent has read all that they wrote.
     pub(super) async fn wait_blocked_and_read(&self) -> Result<Status> {
+        self.wait_blocked().await?;
         let is_read = |status: &Status, pod: &Pod, progress: Progress| {
             let end = Some(progress.file_bytes.to_string());
-            progress.is_blocked
-                && status.sources_in(&pod.log_path).any(|source| source.position == end)
+            status.sources_in(&pod.log_path).any(|source| source.position == end)
                 && status.sources_in(pod.container_dir()).all(|source| source.behind_bytes.unwrap_or(0) == 0)
         };
         let are_read = |status: &Status| {
             self.pods.iter().zip(self.writers.progress()).all(|(pod, progress)| is_read(status, pod, progress))
         };
         self.wait_status("the agent reads all files to their ends", are_read).await
+    }
+
+    /// The patience is for each advance, because the writers of the long form need over 80 s to fill their files.
+    async fn wait_blocked(&self) -> Result<()> {
+        let mut last = self.writers.progress();
+        while !last.iter().all(|progress| progress.is_blocked) {
+            let advance = wait::until("the writers fill their files", PATIENCE, || async {
+                let now = self.writers.progress();
+                if now == last { Err(format!("{now:?}")) } else { Ok(now) }
+            });
+            last = advance.await?;
+        }
+        Ok(())
     }
 
     /// Starts all nodes again, and waits until they serve.
